@@ -90,7 +90,8 @@ struct ArrowArrayStream {
 #define KMB_ABI_VERSION 2
 
 /**
- * Protected health information: every read and query is audited.
+ * Protected health information, or any other personal data whose reads must be audited. Every read
+ * and query is audited.
  */
 #define KMB_DATA_CLASS_PHI 0
 
@@ -150,7 +151,7 @@ struct ArrowArrayStream {
 #define KMB_REASON_REMOVAL_NOT_ALLOWED 4
 
 /**
- * REMOVED: the offset is before the first retained one.
+ * REMOVED: the event at the offset has expired. The value is the next retained offset.
  */
 #define KMB_REASON_EVENTS_EXPIRED 5
 
@@ -949,6 +950,13 @@ struct ArrowArrayStream {
  * Reads every signed event; the timeout applies to each read.
  */
 #define KMB_INVOKE_VERIFY_HISTORY 3
+
+/**
+ * Verifies the tenant's history as `verify_history` does, and also reports what the signature does
+ * not show: commit times that a migration supplied, unhashed writers, and blocks that were given
+ * up.
+ */
+#define KMB_INVOKE_VERIFY_HISTORY_IN_DETAIL 98
 
 /**
  * Verifies a proof without a database, and returns its event.

@@ -11,7 +11,8 @@ const DefaultPort = 5432
 type DataClass uint8
 
 const (
-	// Protected health information: every read and query is audited.
+	// Protected health information, or any other personal data whose reads must be audited. Every
+	// read and query is audited.
 	DataClassPHI DataClass = 0
 	// Data without health information.
 	DataClassNonPHI DataClass = 1
@@ -75,7 +76,7 @@ const (
 	ErrorReasonRemovalDisabled ErrorReason = 3
 	// PERMISSION_DENIED: the caller does not have allow_removal.
 	ErrorReasonRemovalNotAllowed ErrorReason = 4
-	// REMOVED: the offset is before the first retained one.
+	// REMOVED: the event at the offset has expired. The value is the next retained offset.
 	ErrorReasonEventsExpired ErrorReason = 5
 	// REMOVED: the event to prove, verify or import was erased.
 	ErrorReasonEventErased ErrorReason = 6
@@ -287,8 +288,8 @@ const (
 	// ErrRetained: A legal hold or retention policy forbids this change. Release the hold, or wait
 	// until the retention period ends. A locked period cannot be shortened.
 	ErrRetained ErrorCode = 34
-	// ErrRemoved: The events have expired or were erased. Read from the first retained offset,
-	// given in the error detail, or set skip_expired. To verify a stream with removals, use
+	// ErrRemoved: The events have expired or were erased. Read from the next retained offset, given
+	// in the error detail, or set skip_expired. To verify a stream with removals, use
 	// verify_history.
 	ErrRemoved ErrorCode = 35
 	// ErrTenantMoved: The tenant is moving, or has moved, to another database. Confirm the

@@ -262,6 +262,42 @@ func (c *Client) VerifyHistory(
 	return readHistoryReport(r), nil
 }
 
+// VerifyHistoryInDetailOptions are the options of [Client.VerifyHistoryInDetail].
+type VerifyHistoryInDetailOptions struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Lists the events that cannot be verified in the result, instead of failing.
+	AllowUnverifiable bool
+}
+
+// VerifyHistoryInDetail verifies the tenant's history as `verify_history` does, and also reports
+// what the signature does not show: commit times that a migration supplied, unhashed writers, and
+// blocks that were given up.
+//
+// checkpoint: a signed checkpoint that was stored outside the database.
+//
+// publicKey: the database's public key. Further lines may add alternative keys, and witnesses that
+// must have cosigned.
+func (c *Client) VerifyHistoryInDetail(
+	ctx context.Context,
+	checkpoint string,
+	publicKey string,
+	options VerifyHistoryInDetailOptions,
+) (HistoryDetails, error) {
+	var args record
+	args.putText("checkpoint", checkpoint)
+	args.putText("public_key", publicKey)
+	if options.AllowUnverifiable {
+		args.putFlag("allow_unverifiable", options.AllowUnverifiable)
+	}
+	traced := TracedCall{Operation: "verify_history_in_detail"}
+	r, err := c.invoke(ctx, traced, 98, args, true)
+	if err != nil {
+		return HistoryDetails{}, err
+	}
+	return readHistoryDetails(r), nil
+}
+
 // VerifyProof verifies a proof without a database, and returns its event.
 //
 // proof: the text of the proof.
@@ -1494,6 +1530,37 @@ func readHistoryReport(r record) (result HistoryReport) {
 	result.Expired = readList(r.data(), func(r *record) EventRange {
 		return readEventRange(r.data())
 	})
+	return result
+}
+
+// HistoryDetails is the result of verifying a tenant's history, with further findings.
+type HistoryDetails struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// What `verify_history` returns, except that its `erased` omits the events that were given up.
+	Report HistoryReport
+	// The number of covered events outside the audit trail whose writer the signature does not
+	// cover.
+	UnhashedWriters uint64
+	// The events of damaged blocks that were given up.
+	GivenUp []EventRange
+	// The number of covered, unremoved events whose commit times a migration supplied.
+	SuppliedTimes uint64
+	// The last commit time that the migration supplied; 0 without a migration.
+	SuppliedUntil time.Time
+	// When the migration was sealed, by the database's clock; 0 without a migration.
+	Sealed time.Time
+}
+
+func readHistoryDetails(r record) (result HistoryDetails) {
+	result.Report = readHistoryReport(r.data())
+	result.UnhashedWriters = r.number()
+	result.GivenUp = readList(r.data(), func(r *record) EventRange {
+		return readEventRange(r.data())
+	})
+	result.SuppliedTimes = r.number()
+	result.SuppliedUntil = moment(r.number())
+	result.Sealed = moment(r.number())
 	return result
 }
 

@@ -274,17 +274,6 @@ impl Client {
         block_on(self.inner.consistency_proof(old_size, size, call))
     }
 
-    /// See [`crate::Client::verify_history_in_detail`].
-    pub fn verify_history_in_detail(
-        &self,
-        checkpoint: &str,
-        public_key: &str,
-        options: &VerifyHistoryOptions,
-        call: &CallOptions,
-    ) -> Result<(HistoryReport, HistoryDetails), Error> {
-        block_on(self.inner.verify_history_in_detail(checkpoint, public_key, options, call))
-    }
-
     /// See [`crate::Client::report_backup`].
     pub fn report_backup(&self, backup: BackupState, call: &CallOptions) -> Result<bool, Error> {
         block_on(self.inner.report_backup(backup, call))

@@ -118,7 +118,8 @@ pub const KMB_ERR_REMOVED: KmbError = 35;
 /// The tenant is moving, or has moved, to another database.
 pub const KMB_ERR_TENANT_MOVED: KmbError = 36;
 
-/// Protected health information: every read and query is audited.
+/// Protected health information, or any other personal data whose reads must be audited. Every read
+/// and query is audited.
 pub const KMB_DATA_CLASS_PHI: u8 = 0;
 
 /// Data without health information.
@@ -172,7 +173,7 @@ pub const KMB_REASON_REMOVAL_DISABLED: u32 = 3;
 /// PERMISSION_DENIED: the caller does not have allow_removal.
 pub const KMB_REASON_REMOVAL_NOT_ALLOWED: u32 = 4;
 
-/// REMOVED: the offset is before the first retained one.
+/// REMOVED: the event at the offset has expired. The value is the next retained offset.
 pub const KMB_REASON_EVENTS_EXPIRED: u32 = 5;
 
 /// REMOVED: the event to prove, verify or import was erased.
@@ -693,6 +694,11 @@ pub const KMB_INVOKE_PROVE: u32 = 2;
 /// removals. Fails with the reason `UnverifiableEvents` if some signed events cannot be verified.
 /// Reads every signed event; the timeout applies to each read.
 pub const KMB_INVOKE_VERIFY_HISTORY: u32 = 3;
+
+/// Verifies the tenant's history as `verify_history` does, and also reports what the signature does
+/// not show: commit times that a migration supplied, unhashed writers, and blocks that were given
+/// up.
+pub const KMB_INVOKE_VERIFY_HISTORY_IN_DETAIL: u32 = 98;
 
 /// Verifies a proof without a database, and returns its event.
 pub const KMB_INVOKE_VERIFY_PROOF: u32 = 4;

@@ -111,6 +111,19 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             )?;
             Ok(result.to_json())
         }
+        "verify_history_in_detail" => {
+            let mut options = kimberlite_client::VerifyHistoryInDetailOptions::default();
+            if a.get("allow_unverifiable").is_some() {
+                options = options.allow_unverifiable(a["allow_unverifiable"] == true);
+            }
+            let result = client.verify_history_in_detail(
+                a["checkpoint"].text(),
+                a["public_key"].text(),
+                &options,
+                &call_options(a),
+            )?;
+            Ok(result.to_json())
+        }
         "verify_proof" => {
             let result = kimberlite_client::verify_proof(
                 a["proof"].text(),
@@ -599,6 +612,19 @@ impl ToJson for kimberlite_client::HistoryReport {
             self.rewritten.to_json(),
             self.unverifiable.to_json(),
             self.expired.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::HistoryDetails {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.report.to_json(),
+            self.unhashed_writers.to_json(),
+            self.given_up.to_json(),
+            self.supplied_times.to_json(),
+            self.supplied_until_ns.to_json(),
+            self.sealed_ns.to_json(),
         ])
     }
 }

@@ -502,7 +502,7 @@ pub mod limit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum DataClass {
-    /// Protected health information: every read and query is audited.
+    /// Protected health information, or any other personal data whose reads must be audited. Every read and query is audited.
     Phi = 0,
     /// Data without health information.
     NonPhi = 1,
@@ -713,7 +713,7 @@ pub enum ErrorReason {
     RemovalDisabled = 3,
     /// PERMISSION_DENIED: the caller does not have allow_removal.
     RemovalNotAllowed = 4,
-    /// REMOVED: the offset is before the first retained one.
+    /// REMOVED: the event at the offset has expired. The value is the next retained offset.
     EventsExpired = 5,
     /// REMOVED: the event to prove, verify or import was erased.
     EventErased = 6,
@@ -1549,7 +1549,7 @@ pub enum ErrorCode {
     ProofInvalid = 33,
     /// A legal hold or retention policy forbids this change. Release the hold, or wait until the retention period ends. A locked period cannot be shortened.
     Retained = 34,
-    /// The events have expired or were erased. Read from the first retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history.
+    /// The events have expired or were erased. Read from the next retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history.
     Removed = 35,
     /// The tenant is moving, or has moved, to another database. Confirm the addresses in the error detail with your operator, and connect a new client to them.
     TenantMoved = 36,
@@ -1827,7 +1827,7 @@ impl ErrorCode {
                 "Release the hold, or wait until the retention period ends. A locked period cannot be shortened."
             }
             ErrorCode::Removed => {
-                "Read from the first retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history."
+                "Read from the next retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history."
             }
             ErrorCode::TenantMoved => {
                 "Confirm the addresses in the error detail with your operator, and connect a new client to them."

@@ -1704,7 +1704,7 @@ pub struct ErrorBody {
     pub code: u32,
     /// The field or limit concerned, what was wrong, and what to do.
     pub detail: String,
-    /// Depends on the error: the actual next offset (OFFSET_MISMATCH, OFFSET_OUT_OF_RANGE), the first retained offset (REMOVED), the conflicting event's offset (EVENT_ID_CONFLICT), the byte offset in the statement (QUERY_SYNTAX) or the limit (LIMIT_EXCEEDED); otherwise 0.
+    /// Depends on the error: the actual next offset (OFFSET_MISMATCH, OFFSET_OUT_OF_RANGE), the next retained offset (REMOVED), the conflicting event's offset (EVENT_ID_CONFLICT), the byte offset in the statement (QUERY_SYNTAX) or the limit (LIMIT_EXCEEDED); otherwise 0.
     pub value: u64,
     /// For a retryable error, how long to wait before retrying.
     pub retry_after_ms: u32,

@@ -10,13 +10,14 @@ pub use kimberlite_client::{
     EraseStreamOptions, EraseSubjectOptions, EraseSubjectsOptions, ErasureOutcome, ErasureReaders,
     ErasureReceipt, ErasureSettlement, EventRange, ExpireOptions, ExpireResult,
     ExpireWithReasonsOptions, ExpiryReport, GiveUpBlockOptions, GivenUpBlock, GroupStatus,
-    HistoryReport, IndexChange, MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus,
-    PlaceHoldOptions, PlaceHoldResult, ProveOptions, ProvenEvent, ReleaseHoldResult, RemovalNotice,
-    RemovalStatus, RemovalStatusOptions, ReplayParkedOptions, ResolveErasureOptions,
-    RewindReaderOptions, RewindResult, SetAppendRuleOptions, SetPolicyOptions, SetPolicyResult,
-    SignedCheckpointOptions, SubjectMatch, TenantUsage, TokenIdentity, VerifiedCheckpoint,
-    VerifiedStream, VerifyHistoryOptions, ViewInfo, ViewList, WaitResult, parse_removal_notice,
-    verify_checkpoint, verify_proof,
+    HistoryDetails, HistoryReport, IndexChange, MemberRemoval, ParkedEvent, ParkedResult,
+    PartitionStatus, PlaceHoldOptions, PlaceHoldResult, ProveOptions, ProvenEvent,
+    ReleaseHoldResult, RemovalNotice, RemovalStatus, RemovalStatusOptions, ReplayParkedOptions,
+    ResolveErasureOptions, RewindReaderOptions, RewindResult, SetAppendRuleOptions,
+    SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, SubjectMatch, TenantUsage,
+    TokenIdentity, VerifiedCheckpoint, VerifiedStream, VerifyHistoryInDetailOptions,
+    VerifyHistoryOptions, ViewInfo, ViewList, WaitResult, parse_removal_notice, verify_checkpoint,
+    verify_proof,
 };
 
 use crate::client::Client;
@@ -105,6 +106,25 @@ impl Client {
         options: &VerifyHistoryOptions,
     ) -> Result<HistoryReport, Error> {
         self.as_core().verify_history_with(checkpoint, public_key, options, &self.options).await
+    }
+
+    /// Verifies the tenant's history as `verify_history` does, and also reports what the signature
+    /// does not show: commit times that a migration supplied, unhashed writers, and blocks that
+    /// were given up.
+    ///
+    /// `checkpoint`: A signed checkpoint that was stored outside the database.
+    ///
+    /// `public_key`: The database's public key. Further lines may add alternative keys, and
+    /// witnesses that must have cosigned.
+    pub async fn verify_history_in_detail(
+        &self,
+        checkpoint: &str,
+        public_key: &str,
+        options: &VerifyHistoryInDetailOptions,
+    ) -> Result<HistoryDetails, Error> {
+        self.as_core()
+            .verify_history_in_detail(checkpoint, public_key, options, &self.options)
+            .await
     }
 
     /// Verifies a stream as `verify` does, but fails with `CORRUPTION` if any copy is damaged, and
@@ -530,6 +550,16 @@ mod blocking {
             options: &VerifyHistoryOptions,
         ) -> Result<HistoryReport, Error> {
             block_on(self.to_async().verify_history_with(checkpoint, public_key, options))
+        }
+
+        /// See [`crate::Client::verify_history_in_detail`].
+        pub fn verify_history_in_detail(
+            &self,
+            checkpoint: &str,
+            public_key: &str,
+            options: &VerifyHistoryInDetailOptions,
+        ) -> Result<HistoryDetails, Error> {
+            block_on(self.to_async().verify_history_in_detail(checkpoint, public_key, options))
         }
 
         /// See [`crate::Client::verify_cluster`].

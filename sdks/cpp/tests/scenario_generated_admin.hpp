@@ -54,6 +54,16 @@ inline Json fields_of(const kimberlite::HistoryReport &r) {
       each(r.expired, [](const auto &e) { return fields_of(e); }));
 }
 
+inline Json fields_of(const kimberlite::HistoryDetails &r) {
+  return row(
+      fields_of(r.report),
+      r.unhashed_writers,
+      each(r.given_up, [](const auto &e) { return fields_of(e); }),
+      r.supplied_times,
+      nanoseconds(r.supplied_until),
+      nanoseconds(r.sealed));
+}
+
 inline Json fields_of(const kimberlite::ProvenEvent &r) {
   return row(
       r.tenant_id,
@@ -391,6 +401,13 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     options.timeout = timeout(a);
     if (a.contains("allow_unverifiable")) options.allow_unverifiable = a["allow_unverifiable"].get<bool>();
     const auto result = client.verify_history(text(a["checkpoint"]), text(a["public_key"]), options);
+    return fields_of(result);
+  }
+  if (op == "verify_history_in_detail") {
+    kimberlite::VerifyHistoryInDetailOptions options;
+    options.timeout = timeout(a);
+    if (a.contains("allow_unverifiable")) options.allow_unverifiable = a["allow_unverifiable"].get<bool>();
+    const auto result = client.verify_history_in_detail(text(a["checkpoint"]), text(a["public_key"]), options);
     return fields_of(result);
   }
   if (op == "verify_proof") {

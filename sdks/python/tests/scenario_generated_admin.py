@@ -40,6 +40,11 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
         {"checkpoint": "checkpoint", "public_key": "public_key", "allow_unverifiable": "allow_unverifiable", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
+    "verify_history_in_detail": (
+        "verify_history_in_detail",
+        {"checkpoint": "checkpoint", "public_key": "public_key", "allow_unverifiable": "allow_unverifiable", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
     "verify_proof": (
         "verify_proof",
         {"proof": "proof", "public_key": "public_key", "origin": "origin", },

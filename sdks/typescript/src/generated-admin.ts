@@ -113,6 +113,14 @@ export interface VerifyHistoryOptions extends CallOptions {
   allowUnverifiable?: boolean | undefined;
 }
 
+/** The options of {@link Client.verifyHistoryInDetail}. */
+export interface VerifyHistoryInDetailOptions extends CallOptions {
+  /**
+   * Lists the events that cannot be verified in the result, instead of failing.
+   */
+  allowUnverifiable?: boolean | undefined;
+}
+
 /**
  * The options of {@link Client.eraseSubject}.
  *
@@ -495,6 +503,49 @@ function readHistoryReport(r: RecordReader): HistoryReport {
     rewritten: r.nested().elements((r) => readEventRange(r.nested())),
     unverifiable: r.nested().elements((r) => readEventRange(r.nested())),
     expired: r.nested().elements((r) => readEventRange(r.nested())),
+  });
+}
+
+/**
+ * The result of verifying a tenant's history, with further findings.
+ */
+export interface HistoryDetails {
+  /**
+   * What `verify_history` returns, except that its `erased` omits the events that were given up.
+   */
+  readonly report: HistoryReport;
+  /**
+   * The number of covered events outside the audit trail whose writer the signature does not cover.
+   */
+  readonly unhashedWriters: number;
+  /**
+   * The events of damaged blocks that were given up.
+   */
+  readonly givenUp: readonly EventRange[];
+  /**
+   * The number of covered, unremoved events whose commit times a migration supplied.
+   */
+  readonly suppliedTimes: number;
+  /**
+   * The last commit time that the migration supplied; 0 without a migration. In nanoseconds since
+   * the Unix epoch.
+   */
+  readonly suppliedUntilNs: bigint;
+  /**
+   * When the migration was sealed, by the database's clock; 0 without a migration. In nanoseconds
+   * since the Unix epoch.
+   */
+  readonly sealedNs: bigint;
+}
+
+function readHistoryDetails(r: RecordReader): HistoryDetails {
+  return withJson({
+    report: readHistoryReport(r.nested()),
+    unhashedWriters: r.number(),
+    givenUp: r.nested().elements((r) => readEventRange(r.nested())),
+    suppliedTimes: r.number(),
+    suppliedUntilNs: r.big(),
+    sealedNs: r.big(),
   });
 }
 
@@ -1831,6 +1882,30 @@ export abstract class AdminMethods {
     }
     const r = await this[INVOKE]('verify_history', call, options);
     return readHistoryReport(r);
+  }
+
+  /**
+   * Verifies the tenant's history as `verify_history` does, and also reports what the signature
+   * does not show: commit times that a migration supplied, unhashed writers, and blocks that were
+   * given up.
+   * @param checkpoint A signed checkpoint that was stored outside the database.
+   * @param publicKey The database's public key. Further lines may add alternative keys, and
+   * witnesses that must have cosigned.
+   */
+  async verifyHistoryInDetail(
+    checkpoint: string,
+    publicKey: string,
+    options: VerifyHistoryInDetailOptions = {},
+  ): Promise<HistoryDetails> {
+    checkKnown(options, 'options', ['allowUnverifiable', ...OPTIONS.call]);
+    const call = new Invocation(98);
+    call.text('checkpoint', checkpoint);
+    call.text('public_key', publicKey, 'publicKey');
+    if (options.allowUnverifiable !== undefined) {
+      call.flag('allow_unverifiable', options.allowUnverifiable, 'allowUnverifiable');
+    }
+    const r = await this[INVOKE]('verify_history_in_detail', call, options);
+    return readHistoryDetails(r);
   }
 
   /**

@@ -12,7 +12,7 @@ export const ErrorReason = {
   RemovalDisabled: 3,
   /** PERMISSION_DENIED: the caller does not have allow_removal. */
   RemovalNotAllowed: 4,
-  /** REMOVED: the offset is before the first retained one. */
+  /** REMOVED: the event at the offset has expired. The value is the next retained offset. */
   EventsExpired: 5,
   /** REMOVED: the event to prove, verify or import was erased. */
   EventErased: 6,

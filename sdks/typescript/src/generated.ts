@@ -13,7 +13,7 @@ export const DEFAULT_PORT = 5432;
 
 /** A stream's data classification, which controls auditing. */
 export const DataClass = {
-  /** Protected health information: every read and query is audited. */
+  /** Protected health information, or any other personal data whose reads must be audited. Every read and query is audited. */
   PHI: 0,
   /** Data without health information. */
   NonPHI: 1,
@@ -704,7 +704,7 @@ export class RetainedError extends KimberliteError {
   }
 }
 
-/** The events have expired or were erased. Read from the first retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history. */
+/** The events have expired or were erased. Read from the next retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history. */
 export class RemovedError extends KimberliteError {
   declare readonly code: 'REMOVED';
 

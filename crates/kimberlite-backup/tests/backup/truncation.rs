@@ -27,7 +27,7 @@ fn truncated_removals_and_holds_are_reapplied() {
         database.visit(&["old"]);
         let end = database.visit(&["bob", "ann"]);
         database.append(6, 30_000).hold("case", 0, "bob");
-        database.erase("ann").expire(1);
+        database.erase("ann").expire(8);
         if is_compacted {
             database.compact();
         }
@@ -40,7 +40,7 @@ fn truncated_removals_and_holds_are_reapplied() {
         assert!(hold.description.contains("case") && hold.obstacle.is_none());
         place.back_up("db").unwrap();
         place.restore("new", Latest).unwrap();
-        let expected = &["old", "bob", "-"][usize::from(is_compacted)..];
+        let expected = if is_compacted { &["bob"][..] } else { &["old", "bob", "-"] };
         for folder in [db, place.path("new")] {
             assert_eq!(&subjects(&folder)[..expected.len()], expected);
         }

@@ -97,7 +97,8 @@ async fn tail(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliR
     let mut writer = EventWriter::new(args.format, args.raw, source, false, provenance);
     let mut out = Output::stdout();
     // Events that had expired before the command are never an error.
-    let mut earlier = Pages::new(client, id, first..whole_from).filter(filter.clone()).skip_expired(true);
+    let mut earlier =
+        Pages::new(client, id, first..whole_from).filter(filter.clone()).skip_expired(true);
     while let Some(page) = earlier.next().await? {
         writer.page(&mut out, &page, whole_from)?;
     }

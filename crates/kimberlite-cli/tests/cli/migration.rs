@@ -315,7 +315,8 @@ fn policies_count_from_the_original_times() {
     added(&import_rows(&home, "a.csv", &history.concat(), &[]), 4);
     seal(&home);
     let home = Home { address: "embedded:db?allow_removal=true".into(), ..home };
-    let policy = "policies set --stream accounts --keep-for 5y --expire-after 5y --yes";
+    let policy = "policies set --stream accounts --keep-for 5y --expire-after 5y --yes \
+                  --summary-types Closed";
     assert_eq!(home.run(&words(policy)).code, 0);
     let client = connect(&home);
     assert_eq!(client.clock_status().unwrap().suspension, "");

@@ -36,7 +36,7 @@ fn a_unique_index_stops_an_import() {
     let home = Home::new();
     home.ok(&words("streams create users --class phi"));
     assert!(home.ok(&words("indexes create users email --unique")).contains("created the unique"));
-    assert!(home.ok(&words("indexes -f csv")).ends_with(",1\n"));
+    assert!(home.ok(&words("indexes -f csv")).trim_end().ends_with(",1"));
     home.write("users.csv", "user,email\nann,a\nbob,secret\ncy,c\ndan,secret\n");
     let result = home.run(&words("import users users.csv --subject-from user --batch 2"));
     failed(&result, 6, &["another subject", "event 4 of the input"]);

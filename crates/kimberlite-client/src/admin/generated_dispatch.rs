@@ -26,6 +26,7 @@ pub async fn invoke(
         1 => Box::pin(signed_checkpoint(client, record, call)).await,
         2 => Box::pin(prove(client, record, call)).await,
         3 => Box::pin(verify_history(client, record, call)).await,
+        98 => Box::pin(verify_history_in_detail(client, record, call)).await,
         81 => Box::pin(verify_cluster(client, record, call)).await,
         16 => Box::pin(erase_subject(client, record, call)).await,
         17 => Box::pin(erase_offsets(client, record, call)).await,
@@ -77,9 +78,9 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         5 => verify_checkpoint(record),
         40 => parse_removal_notice(record),
         _ if [
-            6, 7, 8, 1, 2, 3, 81, 16, 17, 18, 10, 97, 11, 19, 82, 83, 80, 96, 41, 12, 13, 14, 32,
-            33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57,
-            58,
+            6, 7, 8, 1, 2, 3, 98, 81, 16, 17, 18, 10, 97, 11, 19, 82, 83, 80, 96, 41, 12, 13, 14,
+            32, 33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56,
+            57, 58,
         ]
         .contains(&number) =>
         {
@@ -191,6 +192,21 @@ async fn verify_history(
         allow_unverifiable: given.optional("allow_unverifiable")?.unwrap_or(false),
     };
     let result = client.verify_history_with(&checkpoint, &public_key, &options, call).await?;
+    result.to_record()
+}
+
+async fn verify_history_in_detail(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["checkpoint", "public_key", "allow_unverifiable"])?;
+    let checkpoint: String = given.required("checkpoint")?;
+    let public_key: String = given.required("public_key")?;
+    let options = VerifyHistoryInDetailOptions {
+        allow_unverifiable: given.optional("allow_unverifiable")?.unwrap_or(false),
+    };
+    let result = client.verify_history_in_detail(&checkpoint, &public_key, &options, call).await?;
     result.to_record()
 }
 
@@ -768,6 +784,19 @@ impl ToRecord for HistoryReport {
             ("rewritten", &self.rewritten),
             ("unverifiable", &self.unverifiable),
             ("expired", &self.expired),
+        ])
+    }
+}
+
+impl ToRecord for HistoryDetails {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("report", &self.report),
+            ("unhashed_writers", &self.unhashed_writers),
+            ("given_up", &self.given_up),
+            ("supplied_times", &self.supplied_times),
+            ("supplied_until_ns", &self.supplied_until_ns),
+            ("sealed_ns", &self.sealed_ns),
         ])
     }
 }

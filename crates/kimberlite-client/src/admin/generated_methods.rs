@@ -188,6 +188,26 @@ impl Client {
         super::proofs::verify_history(self, checkpoint, public_key, options, call).await
     }
 
+    /// Verifies the tenant's history as `verify_history` does, and also reports what the signature
+    /// does not show: commit times that a migration supplied, unhashed writers, and blocks that
+    /// were given up.
+    ///
+    /// `checkpoint`: A signed checkpoint that was stored outside the database.
+    ///
+    /// `public_key`: The database's public key. Further lines may add alternative keys, and
+    /// witnesses that must have cosigned.
+    pub async fn verify_history_in_detail(
+        &self,
+        checkpoint: &str,
+        public_key: &str,
+        options: &VerifyHistoryInDetailOptions,
+        call: &CallOptions,
+    ) -> Result<HistoryDetails, Error> {
+        checkpoint.check("checkpoint")?;
+        public_key.check("public_key")?;
+        super::proofs::verify_history_in_detail(self, checkpoint, public_key, options, call).await
+    }
+
     /// Verifies a stream as `verify` does, but fails with `CORRUPTION` if any copy is damaged, and
     /// counts the events that the hash chain does not fully cover. It also works on a single node.
     ///
@@ -778,6 +798,19 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<HistoryReport, Error> {
             block_on(self.to_async().verify_history_with(checkpoint, public_key, options, call))
+        }
+
+        /// See [`crate::Client::verify_history_in_detail`].
+        pub fn verify_history_in_detail(
+            &self,
+            checkpoint: &str,
+            public_key: &str,
+            options: &VerifyHistoryInDetailOptions,
+            call: &CallOptions,
+        ) -> Result<HistoryDetails, Error> {
+            block_on(
+                self.to_async().verify_history_in_detail(checkpoint, public_key, options, call),
+            )
         }
 
         /// See [`crate::Client::verify_cluster`].

@@ -230,6 +230,23 @@ impl VerifyHistoryOptions {
     }
 }
 
+/// The options of [`Client::verify_history_in_detail`](crate::Client::verify_history_in_detail).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VerifyHistoryInDetailOptions {
+    /// Lists the events that cannot be verified in the result, instead of failing.
+    pub allow_unverifiable: bool,
+}
+
+impl VerifyHistoryInDetailOptions {
+    /// Lists the events that cannot be verified in the result, instead of failing.
+    #[must_use]
+    pub fn allow_unverifiable(mut self, allow_unverifiable: bool) -> Self {
+        self.allow_unverifiable = allow_unverifiable;
+        self
+    }
+}
+
 /// The options of [`Client::erase_subject`](crate::Client::erase_subject).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -762,6 +779,27 @@ pub struct HistoryReport {
     pub unverifiable: Vec<EventRange>,
     /// All expired events, including those that expired since the signed checkpoint.
     pub expired: Vec<EventRange>,
+}
+
+/// The result of verifying a tenant's history, with further findings.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HistoryDetails {
+    /// What `verify_history` returns, except that its `erased` omits the events that were given up.
+    pub report: HistoryReport,
+    /// The number of covered events outside the audit trail whose writer the signature does not
+    /// cover.
+    pub unhashed_writers: u64,
+    /// The events of damaged blocks that were given up.
+    pub given_up: Vec<EventRange>,
+    /// The number of covered, unremoved events whose commit times a migration supplied.
+    pub supplied_times: u64,
+    /// The last commit time that the migration supplied; 0 without a migration. In nanoseconds
+    /// since the Unix epoch.
+    pub supplied_until_ns: u64,
+    /// When the migration was sealed, by the database's clock; 0 without a migration. In
+    /// nanoseconds since the Unix epoch.
+    pub sealed_ns: u64,
 }
 
 /// The event in a valid proof. The signature covers every field. Absent strings are empty.

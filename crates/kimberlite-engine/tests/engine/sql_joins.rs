@@ -45,6 +45,7 @@ fn each_table_is_read_once() {
         ("o JOIN i USING (k)", 200),
         ("o LEFT JOIN i ON i.k = o.k AND n = 1", 100),
         ("o LEFT JOIN i ON n = 1 WHERE i.k IN (o.k)", 50),
+        ("o JOIN i ON i.k = o.k OR i.k IS NULL AND o.k IS NULL", 200),
         ("i RIGHT JOIN o ON i.k = o.k", 250),
         ("o FULL JOIN i ON i.k = o.k + 1", 251),
         ("o, i WHERE (o.k, o.k % 4) IS (i.k, n)", 50),

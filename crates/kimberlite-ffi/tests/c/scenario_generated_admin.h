@@ -53,6 +53,17 @@ static void put_HistoryReport_fields(cJSON *list, KmbField record) {
 
 __attribute__((unused)) static void convert_HistoryReport(cJSON *list, KmbField record) { put_HistoryReport_fields(put_list(list), record); }
 
+static void put_HistoryDetails_fields(cJSON *list, KmbField record) {
+  convert_HistoryReport(list, field_of(record, "report", NULL));
+  convert_number(list, field_of(record, "unhashed_writers", NULL));
+  convert_elements(put_list(list), convert_EventRange, field_of(record, "given_up", NULL));
+  convert_number(list, field_of(record, "supplied_times", NULL));
+  convert_number(list, field_of(record, "supplied_until_ns", NULL));
+  convert_number(list, field_of(record, "sealed_ns", NULL));
+}
+
+__attribute__((unused)) static void convert_HistoryDetails(cJSON *list, KmbField record) { put_HistoryDetails_fields(put_list(list), record); }
+
 static void put_ProvenEvent_fields(cJSON *list, KmbField record) {
   convert_number(list, field_of(record, "tenant_id", NULL));
   convert_number(list, field_of(record, "stream_id", NULL));
@@ -402,6 +413,12 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     const char *const names[] = { "checkpoint", "checkpoint", "public_key", "public_key", "allow_unverifiable", "allow_unverifiable", NULL };
     TRY(invoke(KMB_INVOKE_VERIFY_HISTORY, false, names, a, &out));
     put_HistoryReport_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "verify_history_in_detail") == 0) {
+    const char *const names[] = { "checkpoint", "checkpoint", "public_key", "public_key", "allow_unverifiable", "allow_unverifiable", NULL };
+    TRY(invoke(KMB_INVOKE_VERIFY_HISTORY_IN_DETAIL, false, names, a, &out));
+    put_HistoryDetails_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "verify_proof") == 0) {

@@ -45,7 +45,8 @@ fn metrics_are_in_the_format() {
         assert!(name.starts_with("kimberlite_") || name.starts_with("process_"), "{name}");
         let labels: Vec<&String> = sample.labels.keys().collect();
         for label in labels {
-            let known = "state error bound outcome operation held_by version commit log_id task";
+            let known =
+                "state error bound outcome operation held_by version commit log_id task reason";
             assert!(known.split(' ').any(|known| known == label), "{name} has the label {label}");
         }
     }

@@ -134,6 +134,7 @@ impl<'a> Graph<'a> {
         for term in filter.flat_map(Sql::conjuncts) {
             let equality = term.compared().filter(|compared| compared.comparison == Equal);
             for side in equality.map_or(&[][..], |equality| &equality.sides) {
+                let side = if opens_written_form(side) { &side.children()[0] } else { side };
                 let column = side.with_affinity().as_column();
                 tables |= column.map_or(0, |column| self.table_named(&column.table));
             }
@@ -359,8 +360,15 @@ impl<'a> Graph<'a> {
 
     /// Tables see a comparison only if it `is_term` by itself.
     fn add_links(&mut self, compared: &Compared, owner: Option<usize>, is_term: bool) {
-        let Compared { sides: [left, right], comparison, is_direct, is_by_value, sortable, order } =
-            compared;
+        let Compared {
+            sides: [left, right],
+            comparison,
+            is_direct,
+            is_by_value,
+            sortable,
+            order,
+            ..
+        } = compared;
         // In a RIGHT or FULL JOIN, SQLite checks some conditions again with its own operator.
         let is_exact = is_term
             && *is_by_value
@@ -433,6 +441,12 @@ fn implied(term: &Sql) -> Vec<&Compared> {
     left
 }
 
+/// Whether it returns the value of a written form, which is NULL exactly if that form is.
+fn opens_written_form(sql: &Sql) -> bool {
+    let names = ["kimberlite_from_written", "kimberlite_worded", "kimberlite_distinguished"];
+    sql.function().is_some_and(|name| names.contains(&name))
+}
+
 /// Whether a term is `value IS NULL`.
 fn tests_null(term: &Sql, value: &Sql) -> bool {
     let null = Sql::leaf(Shape::Literal("NULL".into()));
@@ -445,10 +459,12 @@ fn null_safe_equality(term: &Sql) -> Option<Compared> {
     let (([equality], nulls) | (nulls, [equality])) = (&left[..], &right[..]) else { return None };
     let compared = equality.compared().filter(|compared| compared.comparison == Equal)?;
     // A conversion keeps NULL, so the test may be on the operand inside it.
-    let is_null = |side: &Sql| {
+    let is_tested = |value: &Sql| nulls.iter().any(|term| tests_null(term, value));
+    let is_null = |(side, operand): (&Sql, &Sql)| {
         let is_key = side.function() == Some("kimberlite_decimal_key");
-        let side = if is_key { &side.children()[0] } else { side };
-        nulls.iter().any(|term| tests_null(term, side))
+        let inner = if is_key { &side.children()[0] } else { side };
+        is_tested(inner) || opens_written_form(side) && is_tested(operand)
     };
-    compared.sides.iter().all(is_null).then(|| Compared { comparison: Is, ..compared.clone() })
+    let are_null = compared.sides.iter().zip(&compared.operands).all(is_null);
+    are_null.then(|| Compared { comparison: Is, ..compared.clone() })
 }

@@ -128,8 +128,9 @@ impl<'a> Rewriter<'a> {
         let order = is_numeric.then_some(SortType::Real).or(is_dated.then_some(SortType::Date));
         let order = order.filter(|_| is_direct);
         let sides = [pair.left, pair.right];
+        let operands = [left.sql.clone(), right.sql.clone()];
         sql.meaning_mut().compared =
-            Some(Compared { sides, comparison, is_direct, is_by_value, sortable, order });
+            Some(Compared { sides, operands, comparison, is_direct, is_by_value, sortable, order });
         Ok(sql)
     }
 

@@ -152,6 +152,8 @@ pub(crate) struct Meaning {
 #[derive(Clone, Debug)]
 pub(crate) struct Compared {
     pub(crate) sides: [Sql; 2],
+    /// The operands before their conversion. If one is NULL, so is its side.
+    pub(crate) operands: [Sql; 2],
     pub(crate) comparison: Comparison,
     /// Whether it uses SQLite's operator, which tables can see.
     pub(crate) is_direct: bool,

@@ -91,6 +91,14 @@ struct VerifyHistoryOptions : private internal::Extensible {
   Timeout timeout = std::nullopt;
 };
 
+/// The options of `verify_history_in_detail`. Set them by name, because later versions may add more.
+struct VerifyHistoryInDetailOptions : private internal::Extensible {
+  /// Lists the events that cannot be verified in the result, instead of failing.
+  bool allow_unverifiable = false;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
 /// The options of `erase_subject`. Set them by name, because later versions may add more.
 struct EraseSubjectOptions {
   /// Searches only this stream.
@@ -327,6 +335,23 @@ struct HistoryReport {
   std::vector<EventRange> unverifiable{};
   /// All expired events, including those that expired since the signed checkpoint.
   std::vector<EventRange> expired{};
+};
+
+/// The result of verifying a tenant's history, with further findings.
+struct HistoryDetails : private internal::Extensible {
+  /// What `verify_history` returns, except that its `erased` omits the events that were given up.
+  HistoryReport report{};
+  /// The number of covered events outside the audit trail whose writer the signature does not
+  /// cover.
+  std::uint64_t unhashed_writers{};
+  /// The events of damaged blocks that were given up.
+  std::vector<EventRange> given_up{};
+  /// The number of covered, unremoved events whose commit times a migration supplied.
+  std::uint64_t supplied_times{};
+  /// The last commit time that the migration supplied; 0 without a migration.
+  Timestamp supplied_until{};
+  /// When the migration was sealed, by the database's clock; 0 without a migration.
+  Timestamp sealed{};
 };
 
 /// The event in a valid proof. The signature covers every field. Absent strings are empty.
@@ -825,6 +850,17 @@ inline HistoryReport read_history_report(RecordReader r) {
   return result;
 }
 
+inline HistoryDetails read_history_details(RecordReader r) {
+  HistoryDetails result;
+  result.report = read_history_report(r.nested());
+  result.unhashed_writers = r.number();
+  result.given_up = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
+  result.supplied_times = r.number();
+  result.supplied_until = time_of(r.number());
+  result.sealed = time_of(r.number());
+  return result;
+}
+
 inline ProvenEvent read_proven_event(RecordReader r) {
   ProvenEvent result;
   result.tenant_id = r.number();
@@ -1283,6 +1319,23 @@ class AdminCalls {
     if (options.allow_unverifiable) arguments.add("allow_unverifiable", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_VERIFY_HISTORY, arguments, options.timeout, internal::read_history_report);
+  }
+
+  /// Verifies the tenant's history as `verify_history` does, and also reports what the signature
+  /// does not show: commit times that a migration supplied, unhashed writers, and blocks that were
+  /// given up.
+  /// @param checkpoint A signed checkpoint that was stored outside the database.
+  /// @param public_key The database's public key. Further lines may add alternative keys, and
+  /// witnesses that must have cosigned.
+  /// @param options The options.
+  /// @return `HistoryDetails`
+  auto verify_history_in_detail(std::string_view checkpoint, std::string_view public_key, const VerifyHistoryInDetailOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("checkpoint", checkpoint);
+    arguments.add("public_key", public_key);
+    if (options.allow_unverifiable) arguments.add("allow_unverifiable", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_VERIFY_HISTORY_IN_DETAIL, arguments, options.timeout, internal::read_history_details);
   }
 
   /// Verifies a stream as `verify` does, but fails with `CORRUPTION` if any copy is damaged, and

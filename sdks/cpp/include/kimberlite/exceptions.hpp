@@ -271,7 +271,7 @@ class RetainedError final : public Error {
   explicit RetainedError(Error error) : Error(std::move(error)) {}
 };
 
-/// The events have expired or were erased. Read from the first retained offset, given in the error
+/// The events have expired or were erased. Read from the next retained offset, given in the error
 /// detail, or set skip_expired. To verify a stream with removals, use verify_history.
 class RemovedError final : public Error {
  public:

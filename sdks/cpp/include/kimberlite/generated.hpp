@@ -25,7 +25,8 @@ inline constexpr std::uint16_t default_port = 5432;
 
 /// A stream's data classification, which controls auditing.
 enum class DataClass : std::uint8_t {
-  /// Protected health information: every read and query is audited.
+  /// Protected health information, or any other personal data whose reads must be audited. Every
+  /// read and query is audited.
   PHI = 0,
   /// Data without health information.
   NonPHI = 1,
@@ -107,7 +108,7 @@ enum class ErrorReason : std::uint32_t {
   RemovalDisabled = 3,
   /// PERMISSION_DENIED: the caller does not have allow_removal.
   RemovalNotAllowed = 4,
-  /// REMOVED: the offset is before the first retained one.
+  /// REMOVED: the event at the offset has expired. The value is the next retained offset.
   EventsExpired = 5,
   /// REMOVED: the event to prove, verify or import was erased.
   EventErased = 6,
@@ -313,8 +314,8 @@ enum class ErrorCode : std::uint32_t {
   /// A legal hold or retention policy forbids this change. Release the hold, or wait until the
   /// retention period ends. A locked period cannot be shortened.
   Retained = 34,
-  /// The events have expired or were erased. Read from the first retained offset, given in the
-  /// error detail, or set skip_expired. To verify a stream with removals, use verify_history.
+  /// The events have expired or were erased. Read from the next retained offset, given in the error
+  /// detail, or set skip_expired. To verify a stream with removals, use verify_history.
   Removed = 35,
   /// The tenant is moving, or has moved, to another database. Confirm the addresses in the error
   /// detail with your operator, and connect a new client to them.

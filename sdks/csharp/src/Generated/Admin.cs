@@ -206,6 +206,33 @@ namespace Kimberlite.Client
                 r => HistoryReport.Read(r),
                 cancellationToken);
 
+        /// <summary>Verifies the tenant's history as <c>verify_history</c> does, and also reports
+        /// what the signature does not show: commit times that a migration supplied, unhashed
+        /// writers, and blocks that were given up.</summary>
+        /// <param name="checkpoint">A signed checkpoint that was stored outside the
+        /// database.</param>
+        /// <param name="publicKey">The database's public key. Further lines may add alternative
+        /// keys, and witnesses that must have cosigned.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<HistoryDetails> VerifyHistoryInDetailAsync(
+            string checkpoint,
+            string publicKey,
+            VerifyHistoryInDetailOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("verify_history_in_detail"),
+                98,
+                call =>
+                {
+                    call.Add("checkpoint", checkpoint);
+                    call.Add("public_key", publicKey);
+                    options?.AddTo(call);
+                },
+                r => HistoryDetails.Read(r),
+                cancellationToken);
+
         /// <summary>Verifies a stream as <c>verify</c> does, but fails with <c>CORRUPTION</c> if
         /// any copy is damaged, and counts the events that the hash chain does not fully cover. It
         /// also works on a single node.</summary>
@@ -1504,6 +1531,22 @@ namespace Kimberlite.Client
         }
     }
 
+    /// <summary>The options of <see cref="KimberliteClient.VerifyHistoryInDetailAsync"/>.</summary>
+    public sealed class VerifyHistoryInDetailOptions
+    {
+        /// <summary>Lists the events that cannot be verified in the result, instead of
+        /// failing.</summary>
+        public bool AllowUnverifiable { get; set; }
+
+        internal void AddTo(Invocation call)
+        {
+            if (AllowUnverifiable)
+            {
+                call.Add("allow_unverifiable", true);
+            }
+        }
+    }
+
     /// <summary>The options of <see cref="KimberliteClient.EraseSubjectAsync"/>.</summary>
     public sealed class EraseSubjectOptions
     {
@@ -2141,6 +2184,51 @@ namespace Kimberlite.Client
             Rewritten = r.Nested().Elements(r => EventRange.Read(r.Nested())),
             Unverifiable = r.Nested().Elements(r => EventRange.Read(r.Nested())),
             Expired = r.Nested().Elements(r => EventRange.Read(r.Nested())),
+        };
+    }
+
+    /// <summary>The result of verifying a tenant's history, with further findings.</summary>
+    public sealed class HistoryDetails
+    {
+        /// <summary>What <c>verify_history</c> returns, except that its <c>erased</c> omits the
+        /// events that were given up.</summary>
+        public HistoryReport Report { get; init; } = new();
+
+        /// <summary>The number of covered events outside the audit trail whose writer the signature
+        /// does not cover.</summary>
+        public long UnhashedWriters { get; init; }
+
+        /// <summary>The events of damaged blocks that were given up.</summary>
+        public IReadOnlyList<EventRange> GivenUp { get; init; } = Array.Empty<EventRange>();
+
+        /// <summary>The number of covered, unremoved events whose commit times a migration
+        /// supplied.</summary>
+        public long SuppliedTimes { get; init; }
+
+        /// <summary>The last commit time that the migration supplied; 0 without a migration. In
+        /// nanoseconds since the Unix epoch.</summary>
+        public long SuppliedUntilNs { get; init; }
+
+        /// <summary>The last commit time that the migration supplied; 0 without a
+        /// migration.</summary>
+        public DateTimeOffset SuppliedUntil => Times.Of(SuppliedUntilNs);
+
+        /// <summary>When the migration was sealed, by the database's clock; 0 without a migration.
+        /// In nanoseconds since the Unix epoch.</summary>
+        public long SealedNs { get; init; }
+
+        /// <summary>When the migration was sealed, by the database's clock; 0 without a
+        /// migration.</summary>
+        public DateTimeOffset Sealed => Times.Of(SealedNs);
+
+        internal static HistoryDetails Read(RecordReader r) => new HistoryDetails
+        {
+            Report = HistoryReport.Read(r.Nested()),
+            UnhashedWriters = r.Number(),
+            GivenUp = r.Nested().Elements(r => EventRange.Read(r.Nested())),
+            SuppliedTimes = r.Number(),
+            SuppliedUntilNs = r.Number(),
+            SealedNs = r.Number(),
         };
     }
 

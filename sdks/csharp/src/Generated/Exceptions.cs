@@ -542,7 +542,7 @@ namespace Kimberlite.Client
             "A legal hold or retention policy forbids this change.";
     }
 
-    /// <summary>The events have expired or were erased. Read from the first retained offset, given
+    /// <summary>The events have expired or were erased. Read from the next retained offset, given
     /// in the error detail, or set skip_expired. To verify a stream with removals, use
     /// verify_history.</summary>
     public sealed class RemovedException : KimberliteException

@@ -339,7 +339,8 @@ namespace Kimberlite.Client
         /// <summary>The call was cancelled.</summary>
         internal const uint ErrCancelled = 21;
 
-        /// <summary>Protected health information: every read and query is audited.</summary>
+        /// <summary>Protected health information, or any other personal data whose reads must be
+        /// audited. Every read and query is audited.</summary>
         internal const uint DataClassPhi = 0;
 
         /// <summary>Data without health information.</summary>
@@ -395,7 +396,8 @@ namespace Kimberlite.Client
         /// <summary>PERMISSION_DENIED: the caller does not have allow_removal.</summary>
         internal const uint ReasonRemovalNotAllowed = 4;
 
-        /// <summary>REMOVED: the offset is before the first retained one.</summary>
+        /// <summary>REMOVED: the event at the offset has expired. The value is the next retained
+        /// offset.</summary>
         internal const uint ReasonEventsExpired = 5;
 
         /// <summary>REMOVED: the event to prove, verify or import was erased.</summary>

@@ -5,7 +5,8 @@ namespace Kimberlite.Client
     /// <summary>A stream's data classification, which controls auditing.</summary>
     public enum DataClass
     {
-        /// <summary>Protected health information: every read and query is audited.</summary>
+        /// <summary>Protected health information, or any other personal data whose reads must be
+        /// audited. Every read and query is audited.</summary>
         Phi = 0,
         /// <summary>Data without health information.</summary>
         NonPhi = 1,
@@ -42,7 +43,8 @@ namespace Kimberlite.Client
         RemovalDisabled = 3,
         /// <summary>PERMISSION_DENIED: the caller does not have allow_removal.</summary>
         RemovalNotAllowed = 4,
-        /// <summary>REMOVED: the offset is before the first retained one.</summary>
+        /// <summary>REMOVED: the event at the offset has expired. The value is the next retained
+        /// offset.</summary>
         EventsExpired = 5,
         /// <summary>REMOVED: the event to prove, verify or import was erased.</summary>
         EventErased = 6,

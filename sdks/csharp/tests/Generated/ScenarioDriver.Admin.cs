@@ -18,6 +18,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             "SignedCheckpointAsync",
             "ProveAsync",
             "VerifyHistoryAsync",
+            "VerifyHistoryInDetailAsync",
             "VerifyClusterAsync",
             "EraseSubjectAsync",
             "EraseOffsetsAsync",
@@ -108,6 +109,13 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var options = new VerifyHistoryOptions();
                 if (a.Has("allow_unverifiable")) options.AllowUnverifiable = a.Flag("allow_unverifiable");
                 var result = await client.VerifyHistoryAsync(a.Text("checkpoint"), a.Text("public_key"), options);
+                return result;
+            }
+            if (op == "verify_history_in_detail")
+            {
+                var options = new VerifyHistoryInDetailOptions();
+                if (a.Has("allow_unverifiable")) options.AllowUnverifiable = a.Flag("allow_unverifiable");
+                var result = await client.VerifyHistoryInDetailAsync(a.Text("checkpoint"), a.Text("public_key"), options);
                 return result;
             }
             if (op == "verify_proof")
@@ -404,6 +412,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             ReleaseHoldResult r => new object[] { r.Released, r.Position },
             EventRange r => new object[] { r.StreamId, r.FirstOffset, r.EndOffset },
             HistoryReport r => new object[] { r.Origin, r.CheckpointSize, r.Streams, r.Events, r.Restores, r.Erased, r.Rewritten, r.Unverifiable, r.Expired },
+            HistoryDetails r => new object[] { r.Report, r.UnhashedWriters, r.GivenUp, r.SuppliedTimes, r.SuppliedUntilNs, r.SealedNs },
             ProvenEvent r => new object[] { r.TenantId, r.StreamId, r.StreamName, r.Offset, r.TimestampNs, r.Data, r.EventType, r.Subject, r.EventId, r.EventTime, r.Metadata, r.WrittenBy, r.ActingFor, r.Purpose, r.Rewritten, r.CheckpointSize, r.OtherEvents, r.OtherSubjects },
             VerifiedCheckpoint r => new object[] { r.Origin, r.Size, r.Root, r.Witnesses },
             VerifiedStream r => new object[] { r.Count, r.Head, r.UnhashedWriters, r.GivenUp, r.SuppliedTimes },

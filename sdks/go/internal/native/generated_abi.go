@@ -225,7 +225,7 @@ const (
 	ReasonRemovalDisabled = 3
 	// PERMISSION_DENIED: the caller does not have allow_removal.
 	ReasonRemovalNotAllowed = 4
-	// REMOVED: the offset is before the first retained one.
+	// REMOVED: the event at the offset has expired. The value is the next retained offset.
 	ReasonEventsExpired = 5
 	// REMOVED: the event to prove, verify or import was erased.
 	ReasonEventErased = 6

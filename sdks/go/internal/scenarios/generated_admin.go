@@ -93,6 +93,13 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		}
 		result, err := client.VerifyHistory(ctx, a.text("checkpoint"), a.text("public_key"), options)
 		return result, err
+	case "verify_history_in_detail":
+		var options kimberlite.VerifyHistoryInDetailOptions
+		if a.has("allow_unverifiable") {
+			options.AllowUnverifiable = a["allow_unverifiable"] == true
+		}
+		result, err := client.VerifyHistoryInDetail(ctx, a.text("checkpoint"), a.text("public_key"), options)
+		return result, err
 	case "verify_proof":
 		result, err := kimberlite.VerifyProof(a.text("proof"), a.text("public_key"), a.text("origin"))
 		return result, err

@@ -109,6 +109,7 @@ if TYPE_CHECKING:
         ExpiryReport,
         GivenUpBlock,
         GroupStatus,
+        HistoryDetails,
         HistoryReport,
         IndexChange,
         MemberRemoval,
@@ -154,8 +155,8 @@ else:
             AppendRuleChange BlockingEvent BlockingEvents ClockConfirmation ClockStatus
             CreateViewResult DeleteStreamResult DropViewResult ErasureOutcome ErasureReaders
             ErasureReceipt ErasureSettlement EventRange ExpireResult ExpiryReport GivenUpBlock
-            GroupStatus HistoryReport IndexChange MemberRemoval ParkedEvent ParkedResult
-            PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
+            GroupStatus HistoryDetails HistoryReport IndexChange MemberRemoval ParkedEvent
+            ParkedResult PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
             RemovalStatus RewindResult SetPolicyResult SubjectMatch TenantUsage TokenIdentity
             VerifiedCheckpoint VerifiedStream ViewInfo ViewList WaitResult parse_removal_notice
             verify_checkpoint verify_proof
@@ -227,6 +228,7 @@ __all__ = [
     "ForkedError",
     "GivenUpBlock",
     "GroupStatus",
+    "HistoryDetails",
     "HistoryReport",
     "IndexChange",
     "InternalError",

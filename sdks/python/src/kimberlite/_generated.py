@@ -14,7 +14,7 @@ class DataClass(enum.IntEnum):
     """A stream's data classification, which controls auditing."""
 
     PHI = 0
-    """Protected health information: every read and query is audited."""
+    """Protected health information, or any other personal data whose reads must be audited. Every read and query is audited."""
 
     NON_PHI = 1
     """Data without health information."""
@@ -675,7 +675,7 @@ class RetainedError(KimberliteError):
 class RemovedError(KimberliteError):
     """The events have expired or were erased.
 
-    Read from the first retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history.
+    Read from the next retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history.
     """
 
     code = 35

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
         ExpiryReport,
         GivenUpBlock,
         GroupStatus,
+        HistoryDetails,
         HistoryReport,
         IndexChange,
         ParkedResult,
@@ -262,6 +263,37 @@ class AsyncAdminMethods:
             call.flag("allow_unverifiable", allow_unverifiable)
         operation = call.operation("verify_history", self._handle, timeout_ms)
         return read_history_report(await self._queue.run(operation))
+
+    async def verify_history_in_detail(
+        self: Any,
+        checkpoint: str,
+        public_key: str,
+        *,
+        allow_unverifiable: bool = False,
+        timeout_ms: int | None = None,
+    ) -> HistoryDetails:
+        """Verifies the tenant's history as `verify_history` does, and also reports what the
+        signature does not show: commit times that a migration supplied, unhashed writers, and
+        blocks that were given up.
+
+        :param checkpoint:
+            A signed checkpoint that was stored outside the database.
+        :param public_key:
+            The database's public key. Further lines may add alternative keys, and witnesses that
+            must have cosigned.
+        :param allow_unverifiable:
+            Lists the events that cannot be verified in the result, instead of failing.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_history_details
+
+        call = Invocation(98)
+        call.text("checkpoint", checkpoint)
+        call.text("public_key", public_key)
+        if allow_unverifiable is not False:
+            call.flag("allow_unverifiable", allow_unverifiable)
+        operation = call.operation("verify_history_in_detail", self._handle, timeout_ms)
+        return read_history_details(await self._queue.run(operation))
 
     async def verify_cluster(
         self: Any,

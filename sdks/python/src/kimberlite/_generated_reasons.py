@@ -23,7 +23,7 @@ class ErrorReason(enum.IntEnum):
     """PERMISSION_DENIED: the caller does not have allow_removal."""
 
     EVENTS_EXPIRED = 5
-    """REMOVED: the offset is before the first retained one."""
+    """REMOVED: the event at the offset has expired. The value is the next retained offset."""
 
     EVENT_ERASED = 6
     """REMOVED: the event to prove, verify or import was erased."""

@@ -138,6 +138,51 @@ def read_history_report(r: Reader) -> HistoryReport:
     )
 
 
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class HistoryDetails:
+    """The result of verifying a tenant's history, with further findings."""
+
+    report: HistoryReport
+    """What `verify_history` returns, except that its `erased` omits the events that were given
+    up."""
+    unhashed_writers: int
+    """The number of covered events outside the audit trail whose writer the signature does not
+    cover."""
+    given_up: tuple[EventRange, ...]
+    """The events of damaged blocks that were given up."""
+    supplied_times: int
+    """The number of covered, unremoved events whose commit times a migration supplied."""
+    supplied_until_ns: int
+    """The last commit time that the migration supplied; 0 without a migration. In nanoseconds since
+    the Unix epoch."""
+    sealed_ns: int
+    """When the migration was sealed, by the database's clock; 0 without a migration. In nanoseconds
+    since the Unix epoch."""
+
+    __match_args__ = ()
+
+    @property
+    def supplied_until(self) -> datetime.datetime:
+        """The last commit time that the migration supplied; 0 without a migration. In UTC."""
+        return utc(self.supplied_until_ns)
+
+    @property
+    def sealed(self) -> datetime.datetime:
+        """When the migration was sealed, by the database's clock; 0 without a migration. In UTC."""
+        return utc(self.sealed_ns)
+
+
+def read_history_details(r: Reader) -> HistoryDetails:
+    return HistoryDetails(
+        report=read_history_report(r.nested()),
+        unhashed_writers=r.number(),
+        given_up=r.nested().elements(lambda r: read_event_range(r.nested())),
+        supplied_times=r.number(),
+        supplied_until_ns=r.number(),
+        sealed_ns=r.number(),
+    )
+
+
 @dataclasses.dataclass(frozen=True)
 class ProvenEvent:
     """The event in a valid proof. The signature covers every field. Absent strings are empty."""
@@ -1088,6 +1133,7 @@ __all__ = [
     "ExpiryReport",
     "GivenUpBlock",
     "GroupStatus",
+    "HistoryDetails",
     "HistoryReport",
     "IndexChange",
     "MemberRemoval",

@@ -80,6 +80,17 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
       );
       return result;
     }
+    case 'verify_history_in_detail': {
+      const result = await client.verifyHistoryInDetail(
+        a.text('checkpoint'),
+        a.text('public_key'),
+        {
+          ...a.call,
+          ...(a.has('allow_unverifiable') && { allowUnverifiable: a.flag('allow_unverifiable') }),
+        },
+      );
+      return result;
+    }
     case 'verify_proof': {
       const result = verifyProof(
         a.text('proof'),

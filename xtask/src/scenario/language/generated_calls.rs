@@ -82,6 +82,20 @@ pub const CALLS: &[Shape] = &[
         ],
     },
     Shape {
+        name: "verify_history_in_detail",
+        shows: "",
+        required: 2,
+        arguments: &[("checkpoint", Text), ("public_key", Text), ("allow_unverifiable", Bool)],
+        results: &[
+            ("report", Record),
+            ("unhashed_writers", Number),
+            ("given_up", List(&Record)),
+            ("supplied_times", Number),
+            ("supplied_until_ns", Number),
+            ("sealed_ns", Number),
+        ],
+    },
+    Shape {
         name: "verify_proof",
         shows: "",
         required: 3,

@@ -165,6 +165,9 @@ fn some_parts_of_an_old_command_are_no_repeat() {
     let request = TransactRequest {
         appends: streams.into_iter().zip([2, 1]).map(append).collect(),
         count: 3,
+        producer_id: site.open_producer().unwrap(),
+        sequence: 1,
+        acked_below: 1,
         payload_crc: batch.crc(),
         ..TransactRequest::default()
     };

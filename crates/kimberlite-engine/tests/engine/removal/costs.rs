@@ -109,5 +109,5 @@ fn many_holds_keep_the_same_events_in_short_and_long_streams() {
     site.policy(expiring("s-", 1));
     site.pass_hours(2);
     let done = site.expire().unwrap();
-    assert_eq!((done.expired, done.kept), (2 + 59, 4));
+    assert_eq!((done.expired, done.kept), (3 + 60, 2));
 }

@@ -79,7 +79,8 @@ fn supplied_times_raise_no_doubt_about_the_clock() {
         }
         let site = Site::open(disk, START_NS, None);
         let keep_for_ms = 5 * YEAR_HOURS * HOUR_MS;
-        site.policy(SetPolicyRequest { keep_for_ms, ..expiring("s", 5 * YEAR_HOURS) });
+        let policy = SetPolicyRequest { keep_for_ms, ..expiring("s", 5 * YEAR_HOURS) };
+        super::summaries::set_policy(&site, policy, &[], true).unwrap();
         site.expire().unwrap();
         assert_eq!(site.texts("s"), "2");
     }

@@ -167,6 +167,38 @@ pub fn of_friendly(t: &mut Table) {
         "public_key",
         blocking.verify_history_with("x", "", &VerifyHistoryOptions::default()),
     );
+    rejects(
+        t,
+        "Client::verify_history_in_detail",
+        "checkpoint",
+        block_on(client.verify_history_in_detail(
+            "",
+            "x",
+            &VerifyHistoryInDetailOptions::default(),
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::verify_history_in_detail",
+        "checkpoint",
+        blocking.verify_history_in_detail("", "x", &VerifyHistoryInDetailOptions::default()),
+    );
+    rejects(
+        t,
+        "Client::verify_history_in_detail",
+        "public_key",
+        block_on(client.verify_history_in_detail(
+            "x",
+            "",
+            &VerifyHistoryInDetailOptions::default(),
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::verify_history_in_detail",
+        "public_key",
+        blocking.verify_history_in_detail("x", "", &VerifyHistoryInDetailOptions::default()),
+    );
     rejects(t, "Client::verify_cluster", "stream", block_on(client.verify_cluster(StreamId(0))));
     rejects(t, "blocking::Client::verify_cluster", "stream", blocking.verify_cluster(StreamId(0)));
     rejects(
@@ -871,6 +903,40 @@ pub fn of_client(t: &mut Table) {
         "blocking::Client::verify_history_with",
         "public_key",
         blocking.verify_history_with("x", "", &VerifyHistoryOptions::default(), &call),
+    );
+    rejects(
+        t,
+        "Client::verify_history_in_detail",
+        "checkpoint",
+        block_on(client.verify_history_in_detail(
+            "",
+            "x",
+            &VerifyHistoryInDetailOptions::default(),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::verify_history_in_detail",
+        "checkpoint",
+        blocking.verify_history_in_detail("", "x", &VerifyHistoryInDetailOptions::default(), &call),
+    );
+    rejects(
+        t,
+        "Client::verify_history_in_detail",
+        "public_key",
+        block_on(client.verify_history_in_detail(
+            "x",
+            "",
+            &VerifyHistoryInDetailOptions::default(),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::verify_history_in_detail",
+        "public_key",
+        blocking.verify_history_in_detail("x", "", &VerifyHistoryInDetailOptions::default(), &call),
     );
     rejects(
         t,
@@ -1587,6 +1653,9 @@ fn builders(t: &mut Table) {
     t.holds("VerifyHistoryOptions::allow_unverifiable", "any value", || {
         VerifyHistoryOptions::default().allow_unverifiable(true).allow_unverifiable
     });
+    t.holds("VerifyHistoryInDetailOptions::allow_unverifiable", "any value", || {
+        VerifyHistoryInDetailOptions::default().allow_unverifiable(true).allow_unverifiable
+    });
     t.holds("EraseSubjectOptions::stream", "any value", || {
         EraseSubjectOptions::default().stream(StreamId(0)).stream.is_some()
     });
@@ -1709,9 +1778,9 @@ fn records(t: &mut Table, client: &Client) {
         });
     }
     for number in [
-        6, 7, 8, 1, 2, 3, 4, 5, 81, 16, 17, 18, 10, 97, 11, 19, 82, 83, 80, 96, 41, 40, 12, 13, 14,
-        32, 33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57,
-        58,
+        6, 7, 8, 1, 2, 3, 98, 4, 5, 81, 16, 17, 18, 10, 97, 11, 19, 82, 83, 80, 96, 41, 40, 12, 13,
+        14, 32, 33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56,
+        57, 58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

@@ -470,7 +470,8 @@ final class Abi {
     static final int APPEND_CREATE_STREAM = 16;
 
     /**
-     * Protected health information: every read and query is audited.
+     * Protected health information, or any other personal data whose reads must be audited. Every
+     * read and query is audited.
      */
     static final int DATA_CLASS_PHI = 0;
 
@@ -560,7 +561,7 @@ final class Abi {
     static final int REASON_REMOVAL_NOT_ALLOWED = 4;
 
     /**
-     * REMOVED: the offset is before the first retained one.
+     * REMOVED: the event at the offset has expired. The value is the next retained offset.
      */
     static final int REASON_EVENTS_EXPIRED = 5;
 

@@ -217,6 +217,46 @@ abstract class AdminMethods {
     }
 
     /**
+     * Verifies the tenant's history as {@code verify_history} does, and also reports what the
+     * signature does not show: commit times that a migration supplied, unhashed writers, and blocks
+     * that were given up.
+     *
+     * @param checkpoint A signed checkpoint that was stored outside the database.
+     * @param publicKey The database's public key. Further lines may add alternative keys, and
+     * witnesses that must have cosigned.
+     * @return the result
+     */
+    public HistoryDetails verifyHistoryInDetail(String checkpoint, String publicKey) {
+        return verifyHistoryInDetail(checkpoint, publicKey, VerifyHistoryInDetailOptions.DEFAULT);
+    }
+
+    /**
+     * Verifies the tenant's history as {@code verify_history} does, and also reports what the
+     * signature does not show: commit times that a migration supplied, unhashed writers, and blocks
+     * that were given up.
+     *
+     * @param checkpoint A signed checkpoint that was stored outside the database.
+     * @param publicKey The database's public key. Further lines may add alternative keys, and
+     * witnesses that must have cosigned.
+     * @param options the options
+     * @return the result
+     */
+    public HistoryDetails verifyHistoryInDetail(String checkpoint, String publicKey, VerifyHistoryInDetailOptions options) {
+        Invocation call = new Invocation(98);
+        call.add("checkpoint", checkpoint);
+        call.add("public_key", publicKey);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, HistoryDetails>() {
+            @Override
+            public HistoryDetails apply(Invocation.Reader r) {
+                return HistoryDetails.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("verify_history_in_detail", 0, operations(), read));
+    }
+
+    /**
      * Verifies a stream as {@code verify} does, but fails with {@code CORRUPTION} if any copy is
      * damaged, and counts the events that the hash chain does not fully cover. It also works on a
      * single node.

@@ -6,7 +6,8 @@ package com.kimberlite;
  */
 public enum DataClass {
     /**
-     * Protected health information: every read and query is audited.
+     * Protected health information, or any other personal data whose reads must be audited. Every
+     * read and query is audited.
      */
     PHI(0),
 

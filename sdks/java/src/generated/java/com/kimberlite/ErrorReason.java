@@ -31,7 +31,7 @@ public enum ErrorReason {
     REMOVAL_NOT_ALLOWED,
 
     /**
-     * REMOVED: the offset is before the first retained one.
+     * REMOVED: the event at the offset has expired. The value is the next retained offset.
      */
     EVENTS_EXPIRED,
 

@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * The events have expired or were erased.
  *
- * <p>Read from the first retained offset, given in the error detail, or set skip_expired. To verify
+ * <p>Read from the next retained offset, given in the error detail, or set skip_expired. To verify
  * a stream with removals, use verify_history.
  */
 public final class RemovedException extends KimberliteException {

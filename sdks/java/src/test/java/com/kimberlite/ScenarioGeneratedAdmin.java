@@ -112,6 +112,17 @@ final class ScenarioGeneratedAdmin {
                 var result = scenario.of(c -> c.verifyHistory(checkpoint, publicKey, options), c -> c.verifyHistory(checkpoint, publicKey, options));
                 return result;
             }
+            case "verify_history_in_detail" -> {
+                var checkpoint = a.text("checkpoint");
+                var publicKey = a.text("public_key");
+                var chosen = VerifyHistoryInDetailOptions.DEFAULT;
+                if (a.has("allow_unverifiable")) {
+                    chosen = chosen.withAllowUnverifiable(a.flag("allow_unverifiable"));
+                }
+                var options = chosen;
+                var result = scenario.of(c -> c.verifyHistoryInDetail(checkpoint, publicKey, options), c -> c.verifyHistoryInDetail(checkpoint, publicKey, options));
+                return result;
+            }
             case "verify_proof" -> {
                 var proof = a.text("proof");
                 var publicKey = a.text("public_key");
@@ -512,6 +523,9 @@ final class ScenarioGeneratedAdmin {
         }
         if (value instanceof HistoryReport r) {
             return List.<Object>of(r.origin(), r.checkpointSize(), r.streams(), r.events(), r.restores(), r.erased(), r.rewritten(), r.unverifiable(), r.expired());
+        }
+        if (value instanceof HistoryDetails r) {
+            return List.<Object>of(r.report(), r.unhashedWriters(), r.givenUp(), r.suppliedTimes(), r.suppliedUntilNs(), r.sealedNs());
         }
         if (value instanceof ProvenEvent r) {
             return List.<Object>of(r.tenantId(), r.streamId(), r.streamName(), r.offset(), r.timestampNs(), r.data(), r.eventType(), r.subject(), r.eventId(), r.eventTime(), r.metadata(), r.writtenBy(), r.actingFor(), r.purpose(), r.rewritten(), r.checkpointSize(), r.otherEvents(), r.otherSubjects());
