@@ -22,14 +22,14 @@ SELECT k, sum(x * 1.5) AS total FROM v GROUP BY k HAVING max(x) > 0 ORDER BY 2
 -- The largest table is scanned, and the others become lookups with their own filters.
 SELECT a.id, b.data ->> 'y' AS y FROM orders a JOIN items b ON b.data ->> 'k' = a.data ->> 'k' WHERE b.data ->> 'y' <> 'none'
 --> SELECT "a".id AS "#1", +"b".c0 AS "y#2" FROM main."orders" AS "a"
--->   CROSS JOIN main."_lookup#0"((SELECT ifnull(kimberlite_built(0), (SELECT kimberlite_build(0, total(kimberlite_row(0, ++"b".kimberlite_1, "b".kimberlite_0))) FROM main."items" AS "b"
+-->   CROSS JOIN main."_lookup#0"((SELECT ifnull(kimberlite_built(0), (SELECT kimberlite_build(0, total(kimberlite_row(0, +kimberlite_distinguished(+"b".kimberlite_2), "b".kimberlite_0))) FROM main."items" AS "b"
 -->   WHERE (+"b".kimberlite_0 <> 'none'))))) AS "b"
--->   WHERE ("b".kimberlite_key = ++"a".kimberlite_1)
+-->   WHERE ("b".kimberlite_key = +kimberlite_distinguished(+"a".kimberlite_2))
 --> types: id INTEGER, y
 
 SELECT a.id FROM orders a LEFT JOIN items b ON b.data ->> 'k' = a.data ->> 'k' OR b.data ->> 'j' = a.data ->> 'j'
---> SELECT "a".id AS "#1" FROM main."orders" AS "a" LEFT JOIN main."_lookup#0"((SELECT ifnull(kimberlite_built(0), (SELECT kimberlite_build(0, total(kimberlite_row(0, CASE kimberlite_copies.column1 WHEN 0 THEN kimberlite_key(0, kimberlite_key(+"b".kimberlite_0)) WHEN 1 THEN kimberlite_key(1, kimberlite_key(+"b".kimberlite_1)) END, "b".kimberlite_0, "b".kimberlite_1, kimberlite_copies.column1))) FROM main."items" AS "b"
--->   CROSS JOIN (VALUES (0), (1)) AS kimberlite_copies)))) AS "b" ON ((("b".kimberlite_key IN (kimberlite_key(0, kimberlite_key(+"a".kimberlite_0)), kimberlite_key(1, kimberlite_key(+"a".kimberlite_1)))) AND ("b".c2 = CASE WHEN kimberlite_key(+"b".c0) = kimberlite_key(+"a".kimberlite_0) THEN 0 WHEN kimberlite_key(+"b".c1) = kimberlite_key(+"a".kimberlite_1) THEN 1 END)) AND ((kimberlite_order(+"b".c0, +"a".kimberlite_0) = 0) OR (kimberlite_order(+"b".c1, +"a".kimberlite_1) = 0)))
+--> SELECT "a".id AS "#1" FROM main."orders" AS "a" LEFT JOIN main."_lookup#0"((SELECT ifnull(kimberlite_built(0), (SELECT kimberlite_build(0, total(kimberlite_row(0, CASE kimberlite_copies.column1 WHEN 0 THEN kimberlite_key(0, kimberlite_key(kimberlite_distinguished(+"b".kimberlite_2))) WHEN 1 THEN kimberlite_key(1, kimberlite_key(kimberlite_distinguished(+"b".kimberlite_3))) END, "b".kimberlite_2, "b".kimberlite_3, kimberlite_copies.column1))) FROM main."items" AS "b"
+-->   CROSS JOIN (VALUES (0), (1)) AS kimberlite_copies)))) AS "b" ON ((("b".kimberlite_key IN (kimberlite_key(0, kimberlite_key(kimberlite_distinguished(+"a".kimberlite_2))), kimberlite_key(1, kimberlite_key(kimberlite_distinguished(+"a".kimberlite_3))))) AND ("b".c2 = CASE WHEN kimberlite_key(kimberlite_distinguished(+"b".c0)) = kimberlite_key(kimberlite_distinguished(+"a".kimberlite_2)) THEN 0 WHEN kimberlite_key(kimberlite_distinguished(+"b".c1)) = kimberlite_key(kimberlite_distinguished(+"a".kimberlite_3)) THEN 1 END)) AND ((kimberlite_order(kimberlite_distinguished(+"b".c0), kimberlite_distinguished(+"a".kimberlite_2)) = 0) OR (kimberlite_order(kimberlite_distinguished(+"b".c1), kimberlite_distinguished(+"a".kimberlite_3)) = 0)))
 --> types: id INTEGER
 
 -- Tables' own indexes need no lookup.

@@ -37,7 +37,7 @@ fn truncated_removals_and_holds_are_reapplied() {
             false => damage_after(&db, end),
         }
         let hold = &salvage(&place).unwrap().later_rules[0];
-        assert!(hold.description.contains("case") && hold.obstacle.is_none());
+        assert!(hold.description.contains("case") && hold.obstacle.is_none(), "{hold:?}");
         place.back_up("db").unwrap();
         place.restore("new", Latest).unwrap();
         let expected = if is_compacted { &["bob"][..] } else { &["old", "bob", "-"] };

@@ -22,7 +22,7 @@ use crate::time::parse_duration;
   kimberlite policies set --stream trades --keep-for 6y --locked
   kimberlite policies set --prefix cart- --expire-after 90d --whole-stream
   kimberlite policies set --prefix session- --expire-after 7d --delete-empty
-  kimberlite policies set --stream accounts --expire-after 10y --summary-types closed
+  kimberlite policies set --stream accounts --summary-types BalanceClosed
   kimberlite policies"
 )]
 pub(crate) struct Args {

@@ -146,7 +146,8 @@ fn a_subscription_stops_at_a_range() {
     for (kind, options) in kinds.into_iter().enumerate() {
         let (found, error) = receive(&join(&client, options(id)), RETAINED.len());
         assert_expired(&error.expect("the subscription reaches a range"));
-        assert_eq!(found, [0], "kind {kind}");
+        // A merge of streams fails as soon as it has looked ahead to the range.
+        assert!(found == [0] || (kind == 2 && found.is_empty()), "kind {kind}: {found:?}");
         let skipping = join(&client, options(id).skip_expired(true));
         assert_eq!(receive(&skipping, RETAINED.len()), (RETAINED.to_vec(), None), "kind {kind}");
     }

@@ -101,6 +101,17 @@ pub trait EventTable: Send + Sync {
         std::mem::take(ids)
     }
 
+    /// The number of rows among `ids`.
+    #[doc(hidden)]
+    fn count_rows(&self, mut ids: Range<u64>) -> u64 {
+        let mut rows = 0;
+        while !ids.is_empty() {
+            let run = self.take_retained(&mut ids, false);
+            rows += run.end - run.start;
+        }
+        rows
+    }
+
     /// Whether any of these events has been removed by now.
     #[doc(hidden)]
     fn has_removed(&self, _ids: Range<u64>) -> bool {

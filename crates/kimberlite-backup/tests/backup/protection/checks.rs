@@ -28,7 +28,7 @@ impl World {
             for (offset, event) in stream.events.iter().enumerate() {
                 let (is_gone, marker) =
                     (event.erased_by.is_some() || event.must_stay_expired, event.marker());
-                if is_gone || offset >= stream.first {
+                if is_gone || !stream.expired.contains(&(offset as u64)) {
                     assert_eq!(stored.contains(&marker), !is_gone, "{marker} in {}", stream.name);
                 }
             }
@@ -88,7 +88,8 @@ fn check_access_report(node: &Node, model: &Model, subject: &str) -> Result<(), 
          WHERE subject = '{subject}' AND stream <> '_audit'"
     ))?;
     let is_incomplete = listed.iter().any(|name| name == "incomplete");
-    let has_removals = |s: &Stream| s.first > 0 || s.events.iter().any(|e| e.erased_by.is_some());
+    let has_removals =
+        |s: &Stream| !s.expired.is_empty() || s.events.iter().any(|e| e.erased_by.is_some());
     assert!(!is_incomplete || model.streams.iter().any(has_removals));
     for access in model.accesses.iter().filter(|access| access.subject == subject) {
         let is_excused = is_incomplete && !access.names_subject;

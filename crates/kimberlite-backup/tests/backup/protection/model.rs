@@ -52,13 +52,13 @@ pub struct Stream {
     pub keep_ns: u64,
     /// If 0, nothing expires and subjects share blocks.
     pub expire_ns: u64,
-    pub first: usize,
+    pub expired: BTreeSet<u64>,
     pub events: Vec<Event>,
 }
 
 impl Stream {
     pub fn retained(&self) -> impl Iterator<Item = (u64, &Event)> {
-        (0..).zip(&self.events).skip(self.first)
+        (0..).zip(&self.events).filter(|(offset, _)| !self.expired.contains(offset))
     }
 }
 
@@ -113,7 +113,7 @@ impl Model {
                     continue;
                 }
                 let is_protected = before.is_held(event) || before.is_in_period(old, event);
-                if offset < old.first {
+                if old.expired.contains(&(offset as u64)) {
                     event.must_stay_expired = true;
                 } else if is_protected || (is_suspended && old.keep_ns > 0) {
                     event.kept_by.insert(request.reference.clone());
@@ -124,14 +124,17 @@ impl Model {
         }
     }
 
-    /// The first offset that must survive an expiry.
-    pub fn expiry_limit(&self, stream: &Stream) -> usize {
+    /// The offsets that have expired after an expiry.
+    pub fn after_expiry(&self, stream: &Stream) -> BTreeSet<u64> {
         let stays = |event: &Event| {
             stream.expire_ns == 0
                 || event.since_ns + stream.expire_ns > self.now_ns
                 || self.is_held(event)
         };
-        stream.retained().find(|(_, e)| stays(e)).map_or(stream.events.len(), |(_, e)| e.block)
+        let staying = stream.retained().filter(|(_, event)| stays(event));
+        let blocks = BTreeSet::from_iter(staying.map(|(_, event)| event.block));
+        let due = stream.retained().filter(|(_, event)| !blocks.contains(&event.block));
+        due.map(|(offset, _)| offset).chain(stream.expired.iter().copied()).collect()
     }
 
     pub fn erased(&self, reference: &str) -> EventSet {

@@ -208,7 +208,7 @@ impl Node {
         stream: &Stream,
         subject: Option<&str>,
     ) -> Result<Vec<(u64, String)>, Error> {
-        let (mut from_offset, mut found) = (stream.first as u64, Vec::new());
+        let (mut from_offset, mut found) = (0, Vec::new());
         // A page ends before damage, and the next one fails.
         while from_offset < stream.events.len() as u64 {
             let request = ReadFilteredRequest {
@@ -218,7 +218,14 @@ impl Node {
                 max_events: u64::MAX,
                 ..Default::default()
             };
-            let mut bytes = &self.send(by, Request::ReadFiltered(request), Bytes::new())?.1[..];
+            let page = match self.send(by, Request::ReadFiltered(request), Bytes::new()) {
+                Err(error) if error.reason() == ErrorReason::EventsExpired => {
+                    from_offset = error.value;
+                    continue;
+                }
+                sent => sent?.1,
+            };
+            let mut bytes = &page[..];
             while let Some((run, length)) = RunView::parse(bytes)? {
                 let data = run.events.iter().map(|data| String::from_utf8_lossy(data).into_owned());
                 found.extend(run.offsets().zip(data));
@@ -251,9 +258,17 @@ impl Node {
         Ok(found)
     }
 
-    pub fn first_offset(&self, stream: &Stream) -> usize {
-        let sql = format!("SELECT first_offset FROM _streams WHERE name = '{}'", stream.name);
-        self.column(&sql).unwrap()[0].parse().unwrap()
+    pub fn expired(&self, stream: &Stream) -> std::collections::BTreeSet<u64> {
+        let sql = format!(
+            "SELECT concat(first_offset, ' ', end_offset) FROM _removals \
+             WHERE stream = '{}' AND kind = 'expired'",
+            stream.name
+        );
+        let offsets = |range: String| {
+            let (first, end) = range.split_once(' ').unwrap();
+            first.parse::<u64>().unwrap()..end.parse().unwrap()
+        };
+        self.column(&sql).unwrap().into_iter().flat_map(offsets).collect()
     }
 
     pub fn status(&self, reference: &str) -> Result<RemovalStatusResponse, Error> {

@@ -44,7 +44,11 @@ impl World {
     pub(super) fn redeliver(&mut self) {
         let stream = self.model.streams[self.random.usize(..3)].clone();
         let batches = stream.events.chunk_by(|a, b| a.batch == b.batch);
-        let retained = Vec::from_iter(batches.filter(|batch| batch[0].batch >= stream.first));
+        let is_retained = |batch: &&[Event]| {
+            let first = batch[0].batch as u64;
+            stream.expired.range(first..first + batch.len() as u64).next().is_none()
+        };
+        let retained = Vec::from_iter(batches.filter(is_retained));
         let Some(batch) = self.random.choice(retained) else { return };
         self.under_faults(|node, _| {
             let expected =
@@ -91,17 +95,18 @@ impl World {
     pub(super) fn expire(&mut self) {
         self.expire_automatically();
         self.end_suspension();
-        let limits = self.model.streams.each_ref().map(|s| (s.id, self.model.expiry_limit(s)));
+        let due = self.model.streams.each_ref().map(|s| (s.id, self.model.after_expiry(s)));
         self.under_faults(|node, _| {
             for range in call!(node, Expire, ExpireRequest::default())?.ranges {
-                assert!(
-                    limits.contains(&(range.stream_id, range.end_offset as usize)),
-                    "{range:?}"
-                );
+                let (_, due) = due.iter().find(|(id, _)| *id == range.stream_id).unwrap();
+                let mut offsets = range.first_offset..range.end_offset;
+                assert!(offsets.all(|offset| due.contains(&offset)), "{range:?}");
             }
             Ok(())
         });
-        self.model.streams.iter_mut().zip(limits).for_each(|(s, (_, limit))| s.first = limit);
+        for (stream, (_, due)) in self.model.streams.iter_mut().zip(due) {
+            stream.expired = due;
+        }
     }
 
     /// The daily pass may wait, but never removes more than an explicit one.
@@ -109,9 +114,10 @@ impl World {
         kimberlite::core::block_on(self.node.engine.run_expiry()).unwrap();
         for at in 0..3 {
             let stream = &self.model.streams[at];
-            let first = self.node.first_offset(stream);
-            assert!((stream.first..=self.model.expiry_limit(stream)).contains(&first));
-            self.model.streams[at].first = first;
+            let expired = self.node.expired(stream);
+            assert!(stream.expired.is_subset(&expired), "{}", stream.name);
+            assert!(expired.is_subset(&self.model.after_expiry(stream)), "{}", stream.name);
+            self.model.streams[at].expired = expired;
         }
     }
 

@@ -23,7 +23,8 @@ impl World {
         self.node.back_up(&self.place, &store);
         for stream in &mut self.model.streams {
             for (offset, event) in stream.events.iter_mut().enumerate() {
-                let is_copied = event.erased_by.is_none() && offset >= stream.first;
+                let is_copied =
+                    event.erased_by.is_none() && !stream.expired.contains(&(offset as u64));
                 event.is_backed_up = is_copied || (event.is_backed_up && !renews);
             }
         }
@@ -60,7 +61,7 @@ impl World {
             Err(error) if error.code == ErrorCode::Corruption => assert!(lost.is_some(), "{error}"),
             Err(error) => {
                 let mut streams = self.model.streams.iter().zip(&then.streams);
-                let has_expired = streams.any(|(now, then)| now.first > then.first);
+                let has_expired = streams.any(|(now, then)| now.expired != then.expired);
                 assert!(error.code == ErrorCode::Removed && has_expired, "{error:?}");
             }
         }
@@ -97,9 +98,10 @@ impl World {
     fn roll_back_model(&mut self, then: Model) {
         for (stream, then) in self.model.streams.iter_mut().zip(&then.streams) {
             stream.events.truncate(then.events.len());
-            let first = self.node.first_offset(stream);
-            assert!((then.first..=stream.first).contains(&first), "{}: {first}", stream.name);
-            stream.first = first;
+            let expired = self.node.expired(stream);
+            assert!(then.expired.is_subset(&expired), "{}: {expired:?}", stream.name);
+            assert!(expired.is_subset(&stream.expired), "{}: {expired:?}", stream.name);
+            stream.expired = expired;
             assert!(stream.retained().all(|(_, event)| !event.must_stay_expired));
         }
         let holds = BTreeSet::from_iter(self.node.column("SELECT name FROM _holds").unwrap());

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kimberlite::{
     CallOptions, ErrorCode, ErrorReason, EventRange, NewEvent, SignedCheckpointOptions,
-    VerifyHistoryOptions, verify_proof,
+    VerifyHistoryInDetailOptions, verify_proof,
 };
 use kimberlite_proof::MIGRATION_WRITER;
 
@@ -116,11 +116,12 @@ impl World {
 
     /// The signed history lists exactly the model's removals and supplied times.
     fn check_history(&self, checkpoint: &str) {
-        let options = VerifyHistoryOptions::default();
+        let options = VerifyHistoryInDetailOptions::default();
         let call = CallOptions::default();
         let verified =
             self.client.to_core().verify_history_in_detail(checkpoint, PUBLIC_KEY, &options, &call);
-        let (report, details) = verified.unwrap();
+        let details = verified.unwrap();
+        let report = &details.report;
         let offsets = |ranges: &[EventRange]| {
             let own = ranges.iter().filter(|range| range.stream_id == self.stream);
             BTreeSet::from_iter(own.flat_map(|range| range.first_offset..range.end_offset))
@@ -129,10 +130,7 @@ impl World {
         assert_eq!(offsets(&report.erased), self.model.offsets(|event| event.is_erased));
 
         let imported = &self.model.events[..self.model.imported];
-        let migration = details.migration.expect("the ledger records the migration");
-        assert_eq!(migration.events, imported.len() as u64);
-        assert_eq!(migration.first_ns, time_ns(0, WORK_HOUR));
-        assert_eq!(migration.last_ns, time_ns(imported.last().unwrap().day, WORK_HOUR));
+        assert_eq!(details.supplied_until_ns, time_ns(imported.last().unwrap().day, WORK_HOUR));
         let readable = imported.iter().filter(|event| event.is_readable()).count();
         assert_eq!(details.supplied_times, readable as u64);
     }

@@ -131,15 +131,28 @@ fn check_streams(engine: &Engine, model: &mut Model) -> Vec<(Vec<u8>, [u8; 32])>
             call(Request::Read(ReadRequest { max_events: u64::MAX, ..request }))
         };
         let end = model.stream(stream_id).count() as u64;
-        let first = model.stream(stream_id).filter(|(_, e)| e.expired_at < u64::MAX).count() as u64;
-        if first > 0 {
-            let Err(Error { code, value, .. }) = read(first - 1) else { panic!("it is readable") };
-            assert_eq!((code, value), (ErrorCode::Removed, first));
+        let retained = model.stream(stream_id).filter(|(_, event)| event.expired_at == u64::MAX);
+        let retained = Vec::from_iter(retained.map(|(offset, _)| offset));
+        let mut payload = Vec::new();
+        let mut offsets = Vec::new();
+        let mut next = 0;
+        while next < end {
+            match read(next) {
+                Err(Error { code, value, .. }) => {
+                    assert!(code == ErrorCode::Removed && value > next, "{code:?} at {next}");
+                    next = value;
+                }
+                Ok(mut response) => {
+                    let blocks = ready_payload(&mut response).unwrap();
+                    assert!(matches!(response.body, Response::Read(it) if it.next_offset == end));
+                    offsets.extend(model.note_blocks(&blocks, u64::MAX - 1));
+                    assert!(offsets.last() >= Some(&next), "a read returns nothing");
+                    next = offsets[offsets.len() - 1] + 1;
+                    payload.extend(blocks);
+                }
+            }
         }
-        let mut response = read(first).unwrap();
-        let payload = ready_payload(&mut response).unwrap();
-        assert!(matches!(response.body, Response::Read(read) if read.next_offset == end));
-        assert_eq!(model.note_blocks(&payload, u64::MAX - 1), Vec::from_iter(first..end));
+        assert_eq!(offsets, retained);
         let from = VerifyResponse { position: engine.position(), ..Default::default() };
         let (chain, _) = Replica::from(engine).verify_part(stream_id, &from).unwrap();
         assert!(chain.valid && chain.count == end, "{chain:?}");

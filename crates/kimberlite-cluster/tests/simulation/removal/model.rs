@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use kimberlite_proof::{LedgerEntry, reference_hash};
+use kimberlite_proof::{ExpireRanges, LedgerEntry, reference_hash};
 use kimberlite_wire::attributes::{AttributeSection, ERASED_TYPE};
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{
@@ -137,20 +137,36 @@ impl Model {
                 }
             }
             LedgerEntry::Expire(expire) => {
-                let (after_ms, is_whole) = self.policies[&expire.stream_id];
+                let is_whole = self.policies[&expire.stream_id].1;
                 let next = self.events.get(&(expire.stream_id, expire.end_offset));
                 let is_emptied = next.is_none_or(|next| next.position > stored.position);
                 assert!(is_emptied || !is_whole, "a part of a whole stream has expired");
                 trace::add("streams fully expired", is_emptied.into());
-                for offset in expire.first_offset..expire.end_offset {
-                    let event = self.removable((expire.stream_id, offset), stored.position);
-                    let due_ns = event.timestamp_ns + after_ms * 1_000_000;
-                    assert!(after_ms > 0 && due_ns <= stored.timestamp_ns, "an early expiry");
-                    event.expired_at = stored.position;
-                    count("events expired");
+                self.expire(stored, expire.stream_id, expire.first_offset..expire.end_offset);
+            }
+            LedgerEntry::ExpireRanges(ExpireRanges { stream_id, ranges, prefix, .. }) => {
+                for range in ranges {
+                    self.expire(stored, stream_id, range.first_offset..range.end_offset);
                 }
+                let end = prefix.map_or(0, |prefix| prefix.end_offset);
+                let mut passed = self.stream(stream_id).take_while(|(offset, _)| *offset < end);
+                assert!(
+                    passed.all(|(_, event)| event.expired_at < u64::MAX),
+                    "a prefix is too long"
+                );
             }
             other => panic!("{other:?} is not a removal"),
+        }
+    }
+
+    fn expire(&mut self, stored: &RemovalRecord, stream_id: u64, offsets: Range<u64>) {
+        let after_ms = self.policies[&stream_id].0;
+        for offset in offsets {
+            let event = self.removable((stream_id, offset), stored.position);
+            let due_ns = event.timestamp_ns + after_ms * 1_000_000;
+            assert!(after_ms > 0 && due_ns <= stored.timestamp_ns, "an early expiry");
+            event.expired_at = stored.position;
+            count("events expired");
         }
     }
 

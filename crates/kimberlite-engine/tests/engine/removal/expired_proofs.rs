@@ -131,6 +131,7 @@ fn kept_events_have_proofs() {
             sign(&site);
         }
         site.expire().unwrap();
+        sign(&site);
         let check = |site: &Site| {
             for offset in [1, 3] {
                 assert_eq!(site.proven(stream, offset).unwrap().data, b"<held>");
@@ -158,7 +159,7 @@ fn a_migrated_history_verifies_around_the_ranges() {
     writer.close().unwrap();
     let site = Site::open(disk, START_NS, None);
     site.hold(0, "held");
-    site.policy(expiring("s", 1));
+    super::summaries::set_policy(&site, expiring("s", 1), &[], true).unwrap();
     assert_eq!(site.expire().unwrap().expired, 2);
     let report = verify_history(&site, &sign(&site), HONEST).unwrap();
     assert_eq!((expired(&report), report.supplied_times), (vec![(1, 2), (3, 4)], 2));

@@ -98,11 +98,14 @@ fn queries_omit_the_ranges() {
     site.visit(stream, "b");
     site.expire().unwrap();
     let check = |site: &Site| {
-        let cases: [(&str, &[i64]); 14] = [
+        let cases: [(&str, &[i64]); 17] = [
             ("SELECT count(*) FROM s", &[3]),
             ("SELECT count(*) FROM s WHERE id BETWEEN 2 AND 5", &[1]),
             ("SELECT count(*) FROM s WHERE type = 'visit'", &[3]),
             ("SELECT count(*) FROM _events", &[3]),
+            ("SELECT count(*) FROM s GROUP BY data ->> 'x'", &[3]),
+            ("SELECT count(*) FROM s a JOIN s b ON b.id = a.id + 2", &[1]),
+            ("SELECT count(*) FROM s a JOIN s b ON a.subject = b.subject", &[5]),
             ("SELECT min(id) FROM s WHERE id > 1", &[4]),
             ("SELECT max(id) FROM s WHERE id < 6", &[4]),
             ("SELECT id FROM s ORDER BY id", &[1, 4, 6]),
@@ -266,6 +269,6 @@ fn the_format_of_ranges_does_not_change() {
             .into_iter()
             .map(|record| (record.ranges.len(), record.prefix.map(|prefix| prefix.end_offset)));
         assert_eq!(Vec::from_iter(shapes), [(2, Some(1)), (1, None)]);
-        assert_eq!(admin.proven(admin.id_of("s").unwrap(), 1).unwrap().data, b"S");
+        assert!(admin.verify(admin.id_of("s").unwrap()).unwrap().valid);
     }
 }

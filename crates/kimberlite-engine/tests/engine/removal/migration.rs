@@ -86,6 +86,17 @@ fn supplied_times_raise_no_doubt_about_the_clock() {
     }
 }
 
+/// A time must be after 1970 and not in the future, and a stream needs a valid name.
+#[test]
+fn bad_rows_are_rejected() {
+    let mut writer = open_migration(&FaultyDisk::new(1)).unwrap();
+    for (stream, time_ns, word) in [("s", u64::MAX, "future"), ("s", 0, "1970"), ("_s", 1, "name")]
+    {
+        let error = writer.add(stream, DataClass::NonPhi, time_ns, &event("a", "x")).unwrap_err();
+        assert!(error.code == ErrorCode::InvalidArgument && error.detail.contains(word), "{error}");
+    }
+}
+
 /// A live database takes no supplied time, and no caller can pass for a migration.
 #[test]
 fn a_live_database_is_not_migrated() {

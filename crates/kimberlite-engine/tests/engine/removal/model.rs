@@ -1,5 +1,7 @@
 //! Random appends, holds, removals, compactions and restarts, compared with a model.
 
+use std::ops::Range;
+
 use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::*;
 
@@ -19,19 +21,42 @@ struct ModelEvent {
     block: usize,
     /// The references of the erasures that a hold kept from it.
     kept_by: Vec<String>,
+    is_expired: bool,
 }
 
 struct ModelStream {
     id: u64,
     name: &'static str,
-    first: usize,
     events: Vec<ModelEvent>,
 }
 
 impl ModelStream {
     fn retained(&self, is_wanted: impl Fn(&ModelEvent) -> bool) -> Found {
-        let events = (0..).zip(&self.events).skip(self.first);
+        let events = (0..).zip(&self.events).filter(|(_, e)| !e.is_expired);
         events.filter(|(_, e)| is_wanted(e)).map(|(at, e)| (at, e.data.clone())).collect()
+    }
+
+    /// The longest ranges of events that have all expired, or that are all retained.
+    fn runs(&self, is_expired: bool) -> Vec<Range<u64>> {
+        let mut runs = Vec::new();
+        let mut start = 0;
+        for run in self.events.chunk_by(|a, b| a.is_expired == b.is_expired) {
+            let end = start + run.len() as u64;
+            runs.extend((run[0].is_expired == is_expired).then_some(start..end));
+            start = end;
+        }
+        runs
+    }
+
+    /// The offset after the last expired event.
+    fn expired_end(&self) -> u64 {
+        self.runs(true).last().map_or(0, |last| last.end)
+    }
+
+    /// The blocks of all retained events. A read ends before the next expired one.
+    fn read(&self, site: &Site, chunk: usize) -> Vec<u8> {
+        let read = |run: Range<u64>| site.raw_read(self.id, run.start, chunk).unwrap();
+        self.runs(false).into_iter().flat_map(read).collect()
     }
 }
 
@@ -62,7 +87,14 @@ impl World {
             let joined =
                 events[start..].last().filter(|e| *name == "packed" || e.subject == subject);
             let block = joined.map_or(offset, |previous| previous.block);
-            events.push(ModelEvent { subject, data, hour: self.hour, block, kept_by: Vec::new() });
+            events.push(ModelEvent {
+                subject,
+                data,
+                hour: self.hour,
+                block,
+                kept_by: Vec::new(),
+                is_expired: false,
+            });
         }
         self.site.write(self.streams[at].id, &batch);
     }
@@ -77,7 +109,7 @@ impl World {
         };
         let (mut erased, mut kept) = (0, 0);
         for stream in &mut self.streams {
-            for (offset, event) in (0..).zip(&mut stream.events).skip(stream.first) {
+            for (offset, event) in (0..).zip(&mut stream.events).filter(|(_, e)| !e.is_expired) {
                 let is_selected = match request.stream_id {
                     0 => event.subject == subject,
                     id => id == stream.id && request.offsets.contains(&offset),
@@ -101,25 +133,25 @@ impl World {
 
     fn expire(&mut self) {
         let mut expired = 0;
-        for ModelStream { events, first, .. } in &mut self.streams {
-            let stays = |e: &&ModelEvent| {
+        for stream in &mut self.streams {
+            let stays = |e: &ModelEvent| {
                 e.hour + EXPIRY_HOURS > self.hour || self.held.as_ref() == Some(&e.subject)
             };
-            let end = events[*first..].iter().find(stays).map_or(events.len(), |e| e.block);
-            self.removed.extend(events[*first..end].iter().map(|e| e.data.clone()));
-            expired += (end - std::mem::replace(first, end)) as u64;
+            for block in stream.events.chunk_by_mut(|a, b| a.block == b.block) {
+                if !block[0].is_expired && !block.iter().any(stays) {
+                    block.iter_mut().for_each(|event| event.is_expired = true);
+                    self.removed.extend(block.iter().map(|event| event.data.clone()));
+                    expired += block.len() as u64;
+                }
+            }
         }
         assert_eq!(self.site.expire().unwrap().expired, expired);
     }
 
     /// What neither a compaction nor a restart may change.
     fn observe(&self) -> Vec<(StreamInfo, Vec<u8>)> {
-        let observe = |s: &ModelStream| {
-            (
-                self.site.info(s.id).unwrap(),
-                self.site.raw_read(s.id, s.first as u64, 1 << 18).unwrap(),
-            )
-        };
+        let observe =
+            |s: &ModelStream| (self.site.info(s.id).unwrap(), s.read(&self.site, 1 << 18));
         self.streams.iter().map(observe).collect()
     }
 
@@ -155,16 +187,19 @@ impl World {
 }
 
 fn check_reads(site: &Site, stream: &ModelStream, chunk: usize) {
-    let (stream_id, first, all) = (stream.id, stream.first as u64, stream.retained(|_| true));
-    assert_eq!(block_events(&site.raw_read(stream_id, first, chunk).unwrap()), all);
-    let (mut subscription, mut bytes) = (site.subscribe(stream_id, first).unwrap(), Vec::new());
-    while block_events(&bytes).len() < all.len() {
+    let stream_id = stream.id;
+    let all = stream.retained(|_| true);
+    assert_eq!(block_events(&stream.read(site, chunk)), all);
+    let start = stream.expired_end();
+    let newest = &all[all.partition_point(|(offset, _)| *offset < start)..];
+    let (mut subscription, mut bytes) = (site.subscribe(stream_id, start).unwrap(), Vec::new());
+    while block_events(&bytes).len() < newest.len() {
         bytes.extend(next_chunk(&mut *subscription, 20_000).unwrap().unwrap());
     }
-    assert!(block_events(&bytes) == all && is_pending(&mut *subscription));
-    if first > 0 {
-        let error = site.raw_read(stream_id, first - 1, chunk).unwrap_err();
-        assert_eq!((error.code, error.value), (ErrorCode::Removed, first));
+    assert!(block_events(&bytes) == newest && is_pending(&mut *subscription));
+    for run in stream.runs(true) {
+        let error = site.raw_read(stream_id, run.end - 1, chunk).unwrap_err();
+        assert_eq!((error.code, error.value), (ErrorCode::Removed, run.end));
     }
     let (verified, info) = (site.verify(stream_id).unwrap(), site.info(stream_id).unwrap());
     assert_eq!(
@@ -193,14 +228,21 @@ fn check_searches(site: &Site, stream: &ModelStream, subject: &str) {
             stream.retained(|e| e.data.is_empty()),
         ),
     ] {
-        let forwards = ReadFilteredRequest {
-            stream_id,
-            from_offset: stream.first as u64,
-            filter: filter.clone(),
-            max_events: ANY,
-            ..Default::default()
-        };
-        assert_eq!(site.runs(Request::ReadFiltered(forwards)).unwrap(), expected);
+        let mut found = Found::new();
+        for run in stream.runs(false) {
+            let forwards = ReadFilteredRequest {
+                stream_id,
+                from_offset: run.start,
+                filter: filter.clone(),
+                max_events: ANY,
+                ..Default::default()
+            };
+            match site.runs(Request::ReadFiltered(forwards)) {
+                Ok(events) => found.extend(events.into_iter().filter(|it| run.contains(&it.0))),
+                Err(error) => assert!(error.code == ErrorCode::Removed && error.value > run.end),
+            }
+        }
+        assert_eq!(found, expected);
         for skip_expired in [false, true] {
             let backwards = ReadBackwardsRequest {
                 stream_id,
@@ -210,9 +252,11 @@ fn check_searches(site: &Site, stream: &ModelStream, subject: &str) {
                 skip_expired,
                 ..Default::default()
             };
-            let fails = expected.is_empty() && stream.first > 0 && !skip_expired;
+            let start = if skip_expired { 0 } else { stream.expired_end() };
+            let newest = expected[expected.partition_point(|it| it.0 < start)..].to_vec();
+            let fails = newest.is_empty() && start > 0;
             let found = site.runs(Request::ReadBackwards(backwards)).map_err(|e| e.code);
-            assert_eq!(found, if fails { Err(ErrorCode::Removed) } else { Ok(expected.clone()) });
+            assert_eq!(found, if fails { Err(ErrorCode::Removed) } else { Ok(newest) });
         }
         let row = |(id, data): &(u64, String)| match (Value::Int64(*id as i64), data.is_empty()) {
             (id, true) => vec![id, Value::Null, Value::Null],
@@ -227,7 +271,8 @@ fn check_searches(site: &Site, stream: &ModelStream, subject: &str) {
         }
     }
     let erased = stream.events.iter().filter(|e| e.data.is_empty()).count();
-    for (kind, count) in [("erased", erased), ("expired", stream.first)] {
+    let expired = stream.events.iter().filter(|e| e.is_expired).count();
+    for (kind, count) in [("erased", erased), ("expired", expired)] {
         let from = format!("FROM _removals WHERE stream = '{name}' AND kind = '{kind}'");
         let sum = site.count(&format!("SELECT coalesce(sum(end_offset - first_offset), 0) {from}"));
         assert_eq!(sum, count as i64);
@@ -236,12 +281,12 @@ fn check_searches(site: &Site, stream: &ModelStream, subject: &str) {
 
 #[test] // slow
 fn every_read_path_matches_the_model() {
-    for seed in 0..u64::from(rounds(1, 200)) {
+    for seed in 0..u64::from(rounds(3, 200)) {
         println!("seed {seed}");
         let site = Site::new(seed);
         site.policy(expiring("", EXPIRY_HOURS));
         let ids = [(site.stream("separate"), "separate"), (site.packed_stream("packed"), "packed")];
-        let streams = ids.map(|(id, name)| ModelStream { id, name, first: 0, events: Vec::new() });
+        let streams = ids.map(|(id, name)| ModelStream { id, name, events: Vec::new() });
         let mut world =
             World { site, random: Random(seed), streams, held: None, hour: 0, removed: Vec::new() };
         for _ in 0..100 {

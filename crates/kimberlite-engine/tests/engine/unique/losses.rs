@@ -16,7 +16,7 @@ fn given_up(before: &str, after: &str) -> (Site, u64) {
     write_each(&site, stream_id, before);
     make_unique(&site, "users").unwrap();
     write_each(&site, stream_id, after);
-    site.erase(request("old", "old")).unwrap();
+    site.erase(request("first", "old")).unwrap();
     settled(&site);
     let site = restarted(&site);
     flip(&site, "lost-value", 1);

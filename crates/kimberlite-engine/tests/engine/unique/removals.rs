@@ -144,7 +144,7 @@ fn the_format_does_not_change() {
         unpack(&fixture.join("database"), directory.path());
         let admin = open_directory(directory.path(), only_segments);
         assert_eq!(admin.engine.rejected_checkpoints(), 0);
-        let users = admin.count("SELECT stream_id FROM _streams WHERE name = 'users'") as u64;
+        let users = admin.count("SELECT id FROM _streams WHERE name = 'users'") as u64;
         assert_eq!(taken(&admin, users, "a b c d"), "b c");
     }
 }

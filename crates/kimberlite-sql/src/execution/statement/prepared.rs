@@ -231,8 +231,8 @@ impl PreparedStatement {
             sink,
         };
         if let Some((table, bounds)) = &self.count {
-            let ids = bounds.ids(&**table)?;
-            output.batch.push_i64(i64::try_from(ids.end - ids.start).unwrap_or(i64::MAX));
+            let rows = table.count_rows(bounds.ids(&**table)?);
+            output.batch.push_i64(i64::try_from(rows).unwrap_or(i64::MAX));
             output.batch.finish_row();
             if output.finish_row()?.is_continue() {
                 output.flush(true);

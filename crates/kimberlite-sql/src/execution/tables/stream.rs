@@ -247,7 +247,7 @@ impl StreamCursor {
     /// Counts the events of each value at the statement's first path.
     fn count_groups(
         &mut self,
-        ids: Range<u64>,
+        mut ids: Range<u64>,
         descends: bool,
         may_continue: &dyn Fn() -> bool,
     ) -> Result<GroupedRows, Error> {
@@ -258,14 +258,18 @@ impl StreamCursor {
             return Err(Error::new(ErrorCode::Cancelled, "the query is not short"));
         }
         let mut counter = GroupCounter::default();
-        for id in ids {
-            if id % EVENTS_BETWEEN_CHECKS == 0 && !may_continue() {
-                return Err(Error::new(ErrorCode::Cancelled, "the query was cancelled"));
+        let mut events: u64 = 0;
+        while !ids.is_empty() {
+            for id in reader.table().take_retained(&mut ids, false) {
+                if events.is_multiple_of(EVENTS_BETWEEN_CHECKS) && !may_continue() {
+                    return Err(Error::new(ErrorCode::Cancelled, "the query was cancelled"));
+                }
+                events += 1;
+                let (text, found) = reader.find_path(path, id)?;
+                let value = found.map(|range| range.map_or(&text[..0], |range| &text[range]));
+                let counted = value.and_then(|value| counter.count(value));
+                counted.ok_or_else(|| compile_without_groups(state))?;
             }
-            let (text, found) = reader.find_path(path, id)?;
-            let value = found.map(|range| range.map_or(&text[..0], |range| &text[range]));
-            let counted = value.and_then(|value| counter.count(value));
-            counted.ok_or_else(|| compile_without_groups(state))?;
         }
         state.current_event().clear();
         reader.charge(counter.bytes())?;

@@ -77,6 +77,8 @@ fn client() {
         ("CallOptions::timeout_ms", "takes every number; the call judges it"),
         ("ExpectedOffset::from_number", "takes every number"),
         ("StreamId", "names a stream; the call judges it"),
+        ("*::expire_with_reasons", "takes only a boolean"),
+        ("bind_labeled", "leaves names and counts to bind_params"),
         ("*::skip_expired", "takes both values"),
         ("*::removal_notices", "takes both values"),
         ("is_embedded_address", "answers for every text"),

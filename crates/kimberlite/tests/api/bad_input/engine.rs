@@ -42,7 +42,6 @@ fn engine() {
     });
     removal(&mut table, &engine);
     membership(&mut table);
-    migration(&mut table);
     grants(&mut table, &caller);
     engine.close();
     chains(&mut table);
@@ -97,22 +96,6 @@ fn engine() {
         ("Engine::tenant_was_deleted", "compares every number"),
         ("sql::PreparedStatement::run", "runs what prepare has judged"),
     ]);
-}
-
-fn migration(t: &mut Table) {
-    use kimberlite_engine::{MigrationWriter, RequestEventIds};
-    let invalid = ErrorCode::InvalidArgument;
-    let open = |tenant_id| MigrationWriter::open(Default::default(), Some(tenant_id));
-    t.refused("MigrationWriter::open", "tenant 0", invalid, &["tenant_id"], || open(0));
-    for (stream, time_ns, word) in [("s", u64::MAX, "future"), ("s", 0, "1970"), ("_s", 1, "name")]
-    {
-        t.refused("MigrationWriter::add", word, invalid, &[word], || {
-            open(1)?.add(stream, DataClass::Phi, time_ns, &NewEvent::new("x"))
-        });
-    }
-    t.refused("RequestEventIds::next", "no id", invalid, &["request id"], || {
-        RequestEventIds::default().next("", "s", "")
-    });
 }
 
 fn membership(t: &mut Table) {

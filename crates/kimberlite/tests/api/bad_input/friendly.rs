@@ -48,6 +48,7 @@ fn friendly() {
     });
     table.finish(&[
         ("Offset", "takes every number; the call checks it"),
+        ("*::expire_with_reasons", "takes only a boolean"),
         ("typed::Aggregate::new", "takes every codec and function"),
     ]);
 }
@@ -132,13 +133,6 @@ fn calls(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
     refused!(t, f, tenant_usage(9), "another tenant", TenantNotFound, ["9"]);
     let nobody = kimberlite::ExpireOptions::default().deleted_tenant(0_u64);
     refused!(t, f, expire(&nobody), "tenant 0", InvalidArgument, ["deleted_tenant"]);
-    let dry_run = kimberlite::ExpireWithReasonsOptions::default().dry_run(true);
-    t.holds("Client::expire_with_reasons", "no policy", || {
-        block_on(f.client.expire_with_reasons(&dry_run)).is_ok_and(|it| it.expiry.expired == 0)
-    });
-    t.holds("blocking::Client::expire_with_reasons", "no policy", || {
-        f.blocking.expire_with_reasons(&dry_run).is_ok_and(|it| it.expiry.expired == 0)
-    });
     refused!(t, f, copy_log(&Default::default()), "entry 0", InvalidArgument, ["from_index is 0"]);
     refused!(t, f, copy_packed_log(&Default::default()), "entry 0", InvalidArgument, ["is 0"]);
     refused!(t, f, read_log(0, 0, 0), "entry 0", InvalidArgument, ["from_index is 0"]);

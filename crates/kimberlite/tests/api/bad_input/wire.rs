@@ -48,6 +48,8 @@ fn wire() {
     let exempt = [
         ("session::Session::set_token", "takes every string; the server validates it"),
         ("session::Session::try_token", "takes every string; the server validates it"),
+        ("stored_block::outline", "takes every header"),
+        ("stored_block::is_outline", "takes a block, which was parsed"),
         ("partition::partition_of", "takes every subject, stream and count"),
         ("Attributes::stored", "takes every attribute"),
         ("EventBatch::join", "takes batches, which were checked"),
@@ -181,6 +183,7 @@ fn messages(table: &mut Table) {
         EventOutcome: [1; 7], "epoch";
         ParkedEntry: [1; 7], "event";
         PartitionProgress: [1; 7], "worker";
+        KeptEvents: [1; 7], "period";
         CheckHistoryRequest: [1; 7], "place";
         CheckHistoryResponse: [1; 7], "timestamp_ns";
         CheckReaderRequest: [1; 7], "name";
