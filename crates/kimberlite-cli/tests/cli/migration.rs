@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use kimberlite::blocking::Client;
 use kimberlite::typed::{Aggregate, CommandOptions, EventCodec, execute_all_blocking};
-use kimberlite::{Config, Error, ErrorCode, StreamId};
+use kimberlite::{Config, Error, ErrorCode};
 use kimberlite_server::{Server, ServerConfig};
 use serde::{Deserialize, Serialize};
 
@@ -369,25 +369,6 @@ fn supplied_times_are_marked() {
         let out = home.ok(&words(&format!("{verify} embedded:{directory}?key_file=data.keys")));
         assert!(out.contains("supplied: 2\n") && out.contains("end at 2017-07-14"), "{out}");
     }
-}
-
-/// The other members of a new cluster get the history from the one that has it.
-#[cfg(unix)]
-#[test] // slow
-fn a_sealed_database_founds_a_cluster() {
-    let mut home = Home::new();
-    home.write("db.toml", "data_dir = 'db/member-1/data'\n");
-    added(&import_rows(&home, "a.csv", &rows(0..3), &[]), 3);
-    seal(&home);
-    let _cluster = crate::cluster::DevCluster::start_with(&mut home, "127.0.0.1:0", &[]);
-    let client = Client::connect(Config::new([home.address.clone()]).token(TOKEN)).unwrap();
-    let stream = client.stream_by_name("accounts").unwrap().stream_id;
-    client.append(StreamId(stream), ["new"]).unwrap();
-    let verified = kimberlite_testbed::wait_for("every member has the stream", || {
-        let has_joined = client.cluster_status().ok()?.members.len() == 3;
-        client.verify_cluster(StreamId(stream)).ok().filter(|_| has_joined)
-    });
-    assert_eq!((verified.count, verified.supplied_times), (4, 3));
 }
 
 /// An ordinary import also takes the data and the metadata from fields, exactly as written.

@@ -124,7 +124,7 @@ const CONSUMERS: &[(&str, Consumer)] = &[
         }
     }),
     ("erased: 1,", |site, _| site.erase(of_subject("b")).map(|done| format!("{done:?}"))),
-    ("expired: 1,", |site, s| {
+    ("kept: 1,", |site, s| {
         site.hold(s, "b");
         site.policy(expiring("s", 1));
         site.pass_hours(2);

@@ -189,6 +189,27 @@ fn an_existing_database_needs_no_init() {
     assert_intact(&mut cluster, stream_id);
 }
 
+/// A sealed migration founds a cluster, whose other members receive its history.
+#[test] // slow
+fn a_migrated_database_needs_no_init() {
+    use kimberlite_engine::{EngineOptions, MigrationOptions, MigrationWriter};
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = cluster(directory.path(), "");
+    cluster.runs_init = false;
+    let engine = EngineOptions::folder(cluster.members[1].folder.join("data"));
+    let options = MigrationOptions { engine, ..Default::default() };
+    let mut writer = MigrationWriter::open(options, None).unwrap();
+    let event = kimberlite_wire::NewEvent::new("first");
+    writer.add("visits", kimberlite_wire::DataClass::NonPhi, 1_000_000_000, &event).unwrap();
+    writer.seal().unwrap();
+    writer.close().unwrap();
+    let leader = cluster.start_all().unwrap();
+    let mut client = RawClient::open(cluster.members[leader].clients, 1, TOKEN);
+    let stream_id = client.create_stream("visits");
+    assert_intact(&mut cluster, stream_id);
+    client.append(stream_id, &[b"second"]).unwrap();
+}
+
 /// Creates a single server's database with the event of [`append`], and returns the stream's id.
 fn create_database(data_dir: &Path, key_file: Option<&Path>) -> u64 {
     let mut config = ServerConfig::development(TOKEN).with_data_dir(data_dir);
