@@ -26,8 +26,12 @@ fn truncated_removals_and_holds_are_reapplied() {
         let (db, database) = (place.path("db"), Database::open(&place.path("db")));
         database.visit(&["old"]);
         let end = database.visit(&["bob", "ann"]);
-        database.append(6, 30_000).hold("case", 0, "bob");
-        database.erase("ann").expire(8);
+        // These events fill segments, and stay because of the hold.
+        for _ in 0..6 {
+            database.visit(&["bob"; 1_800]);
+        }
+        database.hold("case", 0, "bob");
+        database.erase("ann").expire(2);
         if is_compacted {
             database.compact();
         }
@@ -40,7 +44,7 @@ fn truncated_removals_and_holds_are_reapplied() {
         assert!(hold.description.contains("case") && hold.obstacle.is_none(), "{hold:?}");
         place.back_up("db").unwrap();
         place.restore("new", Latest).unwrap();
-        let expected = if is_compacted { &["bob"][..] } else { &["old", "bob", "-"] };
+        let expected = if is_compacted { &["bob", "bob"][..] } else { &["old", "bob", "-"] };
         for folder in [db, place.path("new")] {
             assert_eq!(&subjects(&folder)[..expected.len()], expected);
         }

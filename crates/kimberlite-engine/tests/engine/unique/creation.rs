@@ -76,7 +76,8 @@ fn concurrent_appends_leave_no_duplicate() {
             for name in ["bob", "cy"] {
                 let (site, is_created) = (&site, &is_created);
                 scope.spawn(move || {
-                    while !is_created.load(Ordering::SeqCst) {
+                    // A duplicate at any time during the creation fails it, so the writers must end.
+                    for _ in (0..10).take_while(|_| !is_created.load(Ordering::SeqCst)) {
                         if claim(site, users, &format!("{name}=a")) {
                             // The index cannot exist while this duplicate does.
                             assert_eq!(site.count("SELECT count(*) FROM _indexes"), 0);
@@ -91,6 +92,7 @@ fn concurrent_appends_leave_no_duplicate() {
             });
             is_created.store(true, Ordering::SeqCst);
         });
+        write_each(&site, users, "bob=bob7 cy=cy7");
         assert_eq!(taken(&site, users, "a bob0 bob7 cy7"), "a bob7 cy7");
     }
 }
