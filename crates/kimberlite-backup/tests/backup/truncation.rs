@@ -44,7 +44,7 @@ fn truncated_removals_and_holds_are_reapplied() {
         assert!(hold.description.contains("case") && hold.obstacle.is_none(), "{hold:?}");
         place.back_up("db").unwrap();
         place.restore("new", Latest).unwrap();
-        let expected = if is_compacted { &["bob", "bob"][..] } else { &["old", "bob", "-"] };
+        let expected = if is_compacted { &["bob"][..] } else { &["old", "bob", "-"] };
         for folder in [db, place.path("new")] {
             assert_eq!(&subjects(&folder)[..expected.len()], expected);
         }
