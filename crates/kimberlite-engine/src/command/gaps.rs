@@ -72,7 +72,7 @@ impl History<'_> {
     }
 
     /// The gap of a subject. Call it after reading the events, because a read omits those that are
-    /// erased meanwhile. `may_lack_mark` says that an erasure has not searched one of them.
+    /// erased meanwhile. `may_lack_mark` says that an erasure has not searched the first of them.
     pub(super) fn subject_gap(
         &self,
         summary: Option<Summary>,

@@ -251,7 +251,6 @@ impl PageReader<'_> {
                     continue;
                 }
                 events.count += 1;
-                events.may_lack_mark |= checks_marks && may_lack_erasure_mark(stream, offset);
                 if event_type == PLACEHOLDER.as_bytes() {
                     events.has_placeholder = true;
                 } else {
@@ -268,6 +267,11 @@ impl PageReader<'_> {
             }
             Ok(ControlFlow::Continue(()))
         })?;
+        // An erasure that has searched the first event has marked it or a later one, if it concerns
+        // this subject. Events that were appended during its search then need no mark.
+        let is_unsearched = |(offset, _)| may_lack_erasure_mark(stream, offset);
+        events.may_lack_mark =
+            checks_marks && events.count > 0 && events.first.is_some_and(is_unsearched);
         Ok(events)
     }
 

@@ -265,3 +265,36 @@ fn a_restore_that_cannot_spare_a_history_fails() {
         assert!(error.detail.contains("cannot be told apart"), "{error}");
     }
 }
+
+/// A command that commits during a stranger's erasure leaves its history whole, even if that starts
+/// with a plain summary whose earlier events have expired.
+#[test]
+fn a_command_during_an_erasure_keeps_its_history() {
+    for read in 1.. {
+        let site = rule_races::site();
+        let stream = site.stream("s");
+        ["123", "S"].into_iter().for_each(|text| append(&site, stream, "ann", text));
+        emit(&site, "stranger", "1");
+        emit(&site, "ann", "4");
+        site.policy(expiring("s", 1));
+        site.pass_hours(2);
+        assert_eq!(site.expire().unwrap().expired, 3);
+        let has_raced = Rc::new(Cell::new(false));
+        let writer = site.officer.clone();
+        let outcome = has_raced.clone();
+        let mut reads = 0;
+        let deposit = move |_: &[u8]| {
+            reads += 1;
+            if reads == read {
+                outcome.set(true);
+                emit(&writer, "ann", "5");
+            }
+        };
+        after_each_read(deposit, || site.erase(of_subject("stranger"))).unwrap();
+        if !has_raced.get() {
+            assert!(read > 1);
+            break;
+        }
+        assert_eq!(state(&site, part("ann")), "S45", "{read}");
+    }
+}
