@@ -191,7 +191,7 @@ impl Engine {
     /// and policies. Blocks, and returns how many events each record removed.
     ///
     /// An expiry is repeated only if an erasure relies on it, or its events are already compacted.
-    /// It leaves the events that a history needs, if `later` shows that their subject was not erased.
+    /// It leaves the events that a history needs if `later` shows that no erasure concerned them.
     /// CORRUPTION if a record belongs to another history.
     ///
     /// `unread` has the positions whose entries [`Engine::reapply_erasure_notes`] did not get. A

@@ -11,7 +11,6 @@ use super::field_index::FieldIndex;
 use super::former_streams::FormerStream;
 use super::group_changes::GroupChanges;
 use super::ledger::Ledger;
-use super::migration::MigrationState;
 use super::moves::Moves;
 use super::name_summary::NameSummary;
 use super::name_words::NameWords;
@@ -155,6 +154,16 @@ impl Tenant {
         let from = (std::ops::Bound::Excluded(after), std::ops::Bound::Unbounded);
         self.by_id.range(from).map(|(_, stream)| stream)
     }
+}
+
+/// The migration that has built the database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MigrationState {
+    pub(crate) tenant_id: u64,
+    /// The real time of its first write.
+    pub(crate) started_ns: u64,
+    /// The position of its ledger record; 0 until it is sealed.
+    pub(super) sealed_at: u64,
 }
 
 impl Catalogue {

@@ -3,16 +3,7 @@
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{Error, ErrorCode};
 
-use super::catalogue::Catalogue;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct MigrationState {
-    pub(crate) tenant_id: u64,
-    /// The real time of its first write.
-    pub(crate) started_ns: u64,
-    /// The position of its ledger record; 0 until it is sealed.
-    pub(super) sealed_at: u64,
-}
+use super::catalogue::{Catalogue, MigrationState};
 
 impl Catalogue {
     pub(super) fn start_migration(&mut self, tenant_id: u64, started_ns: u64) {

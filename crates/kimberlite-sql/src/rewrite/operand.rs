@@ -35,7 +35,7 @@ pub(super) struct Operand {
     pub(super) string: Option<String>,
     /// The value of a numeric literal, or of arithmetic on such literals.
     pub(super) exact: Option<Decimal>,
-    /// The digits with which a constant real was written, because the codes 250.10 and 250.1 differ.
+    /// The digits of a constant real as written, because the codes 250.10 and 250.1 differ.
     pub(super) spelling: Option<Sql>,
     /// The seconds east of UTC that the statement gives a parameter, in case it is used as a time.
     pub(super) utc_offset: Option<i32>,

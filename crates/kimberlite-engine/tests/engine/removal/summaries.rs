@@ -210,8 +210,8 @@ fn a_registration_during_the_search_protects() {
     assert!(raced > 0);
 }
 
-/// A restore repeats the expiries before an erasure. The summary that has allowed one may follow the
-/// target, so the events stay unless their subject was erased.
+/// A restore repeats the expiries before an erasure. The summary that has allowed one may follow
+/// the target, so the events stay unless their subject was erased.
 #[test]
 fn a_repeated_expiry_leaves_what_a_history_needs() {
     let site = Site::new(1);

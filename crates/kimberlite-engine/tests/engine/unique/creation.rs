@@ -76,7 +76,7 @@ fn concurrent_appends_leave_no_duplicate() {
             for name in ["bob", "cy"] {
                 let (site, is_created) = (&site, &is_created);
                 scope.spawn(move || {
-                    // A duplicate at any time during the creation fails it, so the writers must end.
+                    // Any duplicate during the creation fails it, so the writers must end.
                     for _ in (0..10).take_while(|_| !is_created.load(Ordering::SeqCst)) {
                         if claim(site, users, &format!("{name}=a")) {
                             // The index cannot exist while this duplicate does.
