@@ -2934,10 +2934,10 @@ scenarios:
       - create_stream: {name: s, data_class: NonPHI}
       - aggregate: {stream: s, subject: a, add: [1, 2], save_commit_position: early}
       - aggregate: {stream: s, subject: a, add: [4], save_snapshot: saved}
-      # Expiry stops at the held event.
-      - append: {stream: s, events: ['{"amount":0}'], types: [added], subjects: [held]}
+      # The summary stays because it shares a block with a held event.
+      - set_policy: {stream: s, pack_blocks: true}
+      - append: {stream: s, events: ['{"amount":0}', '{"amount":7}'], types: [added, closed], subjects: [held, a]}
       - place_hold: {name: h, subject: held}
-      - append: {stream: s, events: ['{"amount":7}'], types: [closed], subjects: [a]}
       - set_policy: {stream: s, expire_after_ms: 1}
       - subscribe: {stream: s, from_offset: 5}
       - next: {timeout_ms: 20, expected_count: 0}
@@ -3138,10 +3138,10 @@ scenarios:
     setup:
       - create_stream: {name: s, data_class: NonPHI}
       - append: {stream: s, events: [{copies: 3, of: '{"amount":70}'}], types: [added, added, added], subjects: [plain, upcast, none]}
-      # Expiry stops at the held event.
-      - append: {stream: s, events: ['{"amount":0}'], types: [added], subjects: [held]}
+      # The later events stay because they share a block with a held one.
+      - set_policy: {stream: s, pack_blocks: true}
+      - append: {stream: s, events: ['{"amount":0}', '{"amount":70}', '{"total":70}', '{"amount":1}'], types: [added, closed, ended, added], subjects: [held, plain, upcast, none]}
       - place_hold: {name: h, subject: held}
-      - append: {stream: s, events: ['{"amount":70}', '{"total":70}', '{"amount":1}'], types: [closed, ended, added], subjects: [plain, upcast, none]}
       - set_policy: {stream: s, expire_after_ms: 1}
       - subscribe: {stream: s, from_offset: 7}
       - next: {timeout_ms: 20, expected_count: 0}
