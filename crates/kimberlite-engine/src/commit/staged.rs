@@ -263,7 +263,7 @@ pub(super) struct StagedChanges {
     pub(super) erasing: HashMap<u64, OffsetSet>,
     /// The streams in which they expire events, each with its new first offset.
     pub(super) expiring: HashMap<u64, u64>,
-    /// The events that they expire around retained ones, by stream.
+    /// By stream: the ranges that the group's records expire after retained events.
     pub(super) expiring_ranges: HashMap<u64, OffsetSet>,
     /// The streams that the group deletes.
     pub(super) deleted: HashSet<u64>,

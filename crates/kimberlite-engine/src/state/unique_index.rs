@@ -15,7 +15,7 @@ use super::stream::Stream;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReplacedValue {
     pub(crate) offset: u64,
-    /// A restore needs this, because the value is current again if it drops that event.
+    /// The replacing event's offset. If a restore drops that event, the value is current again.
     pub(crate) erased: u64,
 }
 

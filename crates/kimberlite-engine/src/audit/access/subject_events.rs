@@ -216,7 +216,8 @@ pub(super) fn visit_range(
         if retained.is_empty() {
             break;
         }
-        let (from, mut result) = (retained.start, Ok(()));
+        let from = retained.start;
+        let mut result = Ok(());
         let max_bytes = (ids.end - from).saturating_mul(EVENT_BYTES).min(MAX_LOAD_BYTES);
         table.visit(from, max_bytes as usize, false, &mut |view| {
             next = view.end_offset();
