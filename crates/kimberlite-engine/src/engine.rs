@@ -37,9 +37,6 @@ use crate::wait::block_on;
 /// The bounds of a segment's size: a block's position in it is stored in 32 bits.
 const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 1 << 16..=2 << 30;
 
-/// How many tasks of the database's own may run at a time, and how many slow ones in addition.
-const OWN_WORK_THREADS: usize = 4;
-
 /// An open database. Clones are the same engine; dropping the last one closes it. The payload of a
 /// response does not keep it open.
 #[derive(Clone, Debug)]
@@ -138,8 +135,9 @@ impl Engine {
         let has_disk = !matches!(options.storage, Storage::Memory);
         let encrypted_disk = options.encrypted_disk().cloned();
         let writes = Arc::new(WritePath::new(decider, has_disk));
-        let statements = QueryPool::new(options.query_threads, options.query_slow_threads);
-        let pool = QueryPool::new(OWN_WORK_THREADS, OWN_WORK_THREADS);
+        let statements =
+            QueryPool::for_statements(options.query_threads, options.query_slow_threads);
+        let pool = QueryPool::for_own_work();
         let scrubber = Arc::new(Scrubber::from(&log));
         let log_reads = Arc::new(LogReads::new(log_id, log.clone(), options.clock.clone()));
         let role = match (options.read_only, applied.may_lag) {
@@ -288,7 +286,7 @@ impl Engine {
         Load {
             queries_running: statements.running + own_work.running,
             queries_waiting: statements.waiting + own_work.waiting,
-            queries_aside: statements.parked + own_work.parked,
+            queries_aside: statements.aside + own_work.aside,
             query_bytes: self.inner.queries.memory.total.used(),
             queued_bytes: self.inner.writes.queue.bytes(),
         }

@@ -64,8 +64,8 @@ pub struct EngineOptions {
     /// How much memory one query may hold, in bytes. If the log is in a folder, what a query sorts
     /// or keeps beyond a few MiB goes to temporary files; otherwise that counts as well.
     pub query_memory_bytes: u64,
-    /// How much memory all queries together may hold, in bytes, besides 1 MiB for each. A query
-    /// that needs more fails with OVERLOADED.
+    /// How much memory all queries together may hold, in bytes, besides 1 MiB for each and 48 MiB
+    /// for trials. A query that needs more fails with OVERLOADED, unless it finishes in a trial.
     pub query_total_memory_bytes: u64,
     /// The same for the queries of one tenant.
     pub query_tenant_memory_bytes: u64,
@@ -79,6 +79,9 @@ pub struct EngineOptions {
     /// not count while it waits for its reader, or if it cannot be interrupted at the end of its
     /// time; there may be 96 of those, and a tenant gets at most half of what the others leave. If
     /// three or more queries may run, one tenant gets all but one of the threads.
+    ///
+    /// A query that is stuck behind long ones gets trials on five further threads, and finishes
+    /// there if it needs at most 250 ms of CPU time, 24 MiB of memory and 1 MiB for its rows.
     pub query_threads: usize,
     /// How many queries that have run for a second may continue besides those, on threads of their
     /// own, while others wait. One tenant gets at most half of them.

@@ -146,7 +146,8 @@ pub struct Load {
     pub queries_running: usize,
     /// The same kinds of work that wait for a thread.
     pub queries_waiting: usize,
-    /// Queries that are parked: nobody reads their rows, or they run past their time.
+    /// Work that has made room for other work: it is slow, waits for its reader, or runs past its
+    /// time.
     pub queries_aside: usize,
     /// Memory that queries have taken from the shared limit, in bytes.
     pub query_bytes: u64,

@@ -480,8 +480,8 @@ fn dropping_a_future_cancels_the_call() {
     assert_eq!(quick.expect("rows").row_count(), 1);
     wait_for("the end of the queries", || {
         let load = server.engine().load();
-        // A slow query no longer counts as running, but it holds memory.
-        (load.queries_running + load.queries_waiting == 0 && load.query_bytes == 0).then_some(())
+        let unfinished = load.queries_running + load.queries_waiting + load.queries_aside;
+        (unfinished == 0 && load.query_bytes == 0).then_some(())
     });
 }
 

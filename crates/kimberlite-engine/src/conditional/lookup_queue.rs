@@ -18,7 +18,6 @@ use crate::response::{BoxFuture, OperationResult, ready};
 use crate::sync::{AtomicU64, Mutex, Ordering, lock};
 use crate::unique;
 
-const THREADS: usize = 4;
 /// How long a lane keeps its thread before other lanes get a turn.
 const TIME_SLICE: Duration = Duration::from_millis(10);
 
@@ -48,7 +47,7 @@ impl LookupQueue {
         LookupQueue {
             reads: reads.clone(),
             writes: writes.clone(),
-            pool: QueryPool::new(THREADS, THREADS),
+            pool: QueryPool::for_own_work(),
             lanes: Mutex::default(),
             held_bytes: AtomicU64::new(0),
         }

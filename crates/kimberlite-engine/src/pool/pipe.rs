@@ -10,11 +10,12 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use kimberlite_wire::Error;
 
+use crate::caller::Caller;
 use crate::response::PayloadStream;
 use crate::sync::{Condvar, Mutex, MutexGuard, lock};
 
 /// How many bytes a query may be ahead of its reader, about.
-const MAX_AHEAD_BYTES: usize = 1 << 20;
+pub(crate) const MAX_AHEAD_BYTES: usize = 1 << 20;
 /// Work that goes on for this long after it should have ended cannot be interrupted.
 const OVERDUE_AFTER: Duration = Duration::from_secs(1);
 
@@ -27,8 +28,15 @@ pub(crate) struct Pipe {
     has_room: Condvar,
     /// When the work ends by itself at the latest, if it watches the clock.
     ends: Option<Instant>,
-    /// The tenant on whose behalf the work is done.
-    tenant_id: u64,
+    owner: Owner,
+}
+
+/// The caller on whose behalf work is done.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Owner {
+    pub(super) tenant_id: u64,
+    /// Principals with the same checksum only share their turns.
+    principal_crc: u32,
 }
 
 #[derive(Debug, Default)]
@@ -54,11 +62,23 @@ impl Pipe {
     /// The pipe of work for a tenant. If `ends` is given, the work watches the clock itself and
     /// ends by then.
     pub(crate) fn new(tenant_id: u64, ends: Option<Instant>) -> Pipe {
-        Pipe { ends, tenant_id, ..Pipe::default() }
+        Pipe { ends, owner: Owner { tenant_id, principal_crc: 0 }, ..Pipe::default() }
     }
 
-    pub(super) fn tenant_id(&self) -> u64 {
-        self.tenant_id
+    /// Like [`Pipe::new`], for work that takes turns with that of the tenant's other principals.
+    pub(crate) fn of_caller(caller: &Caller, ends: Option<Instant>) -> Pipe {
+        let principal_crc = crc32c::crc32c(caller.principal().as_bytes());
+        let owner = Owner { tenant_id: caller.tenant_id(), principal_crc };
+        Pipe { ends, owner, ..Pipe::default() }
+    }
+
+    pub(super) fn owner(&self) -> Owner {
+        self.owner
+    }
+
+    /// Whether the work was cancelled or is out of time.
+    pub(super) fn has_ended(&self, now: Instant) -> bool {
+        self.is_cancelled() || self.ends.is_some_and(|end| end < now)
     }
 
     /// Whether the work should have ended well before `now`, by its own clock or because it was

@@ -71,7 +71,8 @@ async fn check_stream(
     task.take_turn(task.tenant_id).await?;
     let check = StreamCheck::start(&reads, &stream, index);
     let shared = reads.clone();
-    let checked = reads.on(&reads.statements, &task.caller, move |pipe| {
+    // The tenant's erasures wait for this check, so it must not wait for statements.
+    let checked = reads.on_pool(&task.caller, move |pipe| {
         let cancelled = || Error::new(ErrorCode::Cancelled, "the check was cancelled");
         check.run(&shared, &|| if pipe.is_cancelled() { Err(cancelled()) } else { Ok(()) })
     });

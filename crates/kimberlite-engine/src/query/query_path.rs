@@ -6,9 +6,12 @@ use std::time::Duration;
 use crate::clock::CommitClock;
 use crate::commit::WritePath;
 use crate::options::{EngineOptions, Storage};
+use crate::pool::Trial;
 use crate::read::ReadPath;
 use crate::removal::RemovalPath;
-use crate::sql::{QueryLimits, QueryMemory, StatementCache, TemporarySpace, system_table};
+use crate::sql::{
+    QueryLimits, QueryMemory, StatementCache, TemporarySpace, TimeSlice, system_table,
+};
 
 /// What all queries share.
 #[derive(Debug)]
@@ -24,6 +27,8 @@ pub(crate) struct QueryPath {
     pub(crate) memory: QueryMemory,
     /// What one query may use at most.
     limits: QueryLimits,
+    /// A trial gets no more memory than a query that runs alone.
+    max_trial_bytes: u64,
 }
 
 impl QueryPath {
@@ -51,7 +56,12 @@ impl QueryPath {
                 rows: options.query_rows,
                 shared: None,
                 temporary: temporary_space(options),
+                time_slice: None,
             },
+            max_trial_bytes: options
+                .query_memory_bytes
+                .min(options.query_tenant_memory_bytes)
+                .min(options.query_total_memory_bytes),
         }
     }
 
@@ -65,6 +75,17 @@ impl QueryPath {
         QueryLimits {
             timeout_ms: (timeout.as_millis() as u64).max(1),
             shared: Some(self.memory.of(tenant_id)),
+            ..self.limits.clone()
+        }
+    }
+
+    /// What a query may use in a trial. It takes none of the memory that queries share.
+    pub(super) fn trial_limits(&self, trial: &Arc<Trial>, timeout: Duration) -> QueryLimits {
+        let time_slice: Arc<dyn TimeSlice> = trial.clone();
+        QueryLimits {
+            timeout_ms: (timeout.as_millis() as u64).max(1),
+            memory_bytes: trial.memory_bytes().min(self.max_trial_bytes),
+            time_slice: Some(time_slice),
             ..self.limits.clone()
         }
     }

@@ -17,11 +17,13 @@ use super::query_path::QueryPath;
 use crate::caller::Caller;
 use crate::panics::guarded;
 use crate::permissions;
-use crate::pool::{Pipe, PipeReader, SendOutcome};
+use crate::pool::{
+    MAX_AHEAD_BYTES, Pipe, PipeReader, RepeatableTask, SendOutcome, Trial, TrialOutcome,
+};
 use crate::queue::Deadline;
 use crate::read::{AsOf, TenantSnapshot};
 use crate::response::{OperationResult, PayloadStream, TaggedResponse};
-use crate::sql::{PreparedStatement, Snapshot};
+use crate::sql::{PreparedStatement, QueryLimits, Snapshot};
 use crate::wait::block_on;
 
 /// How long a query waits for its reader before it is parked.
@@ -124,14 +126,16 @@ impl Query {
     async fn run_on_pool(self, deadline: &mut Deadline) -> OperationResult {
         let timeout = deadline.remaining(self.queries.timeout());
         let started = Instant::now();
-        let pipe = Arc::new(Pipe::new(self.caller.tenant_id(), started.checked_add(timeout)));
+        let pipe = Arc::new(Pipe::of_caller(&self.caller, started.checked_add(timeout)));
         // From here on, dropping the response or this future cancels the query.
         let reader = PipeReader(pipe.clone());
         let (sender, columns) = oneshot::channel();
         let reads = self.queries.reads.clone();
         let position = self.snapshot.position;
-        let running = RunningQuery { query: self, started, timeout, pipe: pipe.clone() };
-        reads.statements.submit(&pipe, Box::new(move || running.run(sender)))?;
+        let pooled = PooledQuery { query: self, started, timeout, pipe: pipe.clone() };
+        let progress =
+            Progress { sender: Some(sender), has_sent_rows: false, audit: AuditState::Unneeded };
+        reads.statements.submit_repeatable(&pipe, Box::new(QueryTask { pooled, progress }))?;
         let columns = async { columns.await.unwrap_or_else(|_| Err(reads.applied.end_error())) };
         let columns = deadline.bound("the query", columns).await?;
         let body = Response::Query(QueryResponse { columns, position });
@@ -184,84 +188,210 @@ impl PayloadStream for BufferedRows {
 /// Receives the columns of a query that runs on the pool, or why it has none.
 type ColumnSender = oneshot::Sender<Result<Vec<Column>, Error>>;
 
-/// A query on a thread of the pool.
-struct RunningQuery {
+/// A query in the pool. All of its runs read the same snapshot.
+struct QueryTask {
+    pooled: PooledQuery,
+    progress: Progress,
+}
+
+/// What the earlier runs of a query have done.
+struct Progress {
+    /// `None` once the caller has the columns.
+    sender: Option<ColumnSender>,
+    has_sent_rows: bool,
+    audit: AuditState,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum AuditState {
+    /// No run has read anything that is audited.
+    Unneeded,
+    /// Only unfinished trials have. A later run records the access, so that it counts once.
+    Owed,
+    Recorded,
+}
+
+impl Progress {
+    fn send_columns(&mut self, columns: &mut Vec<Column>) {
+        if let Some(sender) = self.sender.take() {
+            let _ = sender.send(Ok(std::mem::take(columns)));
+        }
+    }
+}
+
+impl RepeatableTask for QueryTask {
+    fn run(&mut self) -> Result<(), Error> {
+        match guarded(|| self.pooled.run(&mut self.progress)) {
+            // Reports may hold all of the shared memory, but a trial has its own.
+            Err(error) if error.code == ErrorCode::Overloaded && !self.progress.has_sent_rows => {
+                return Err(error);
+            }
+            result => self.finish(result),
+        }
+        Ok(())
+    }
+
+    fn run_trial(&mut self, trial: &Arc<Trial>) -> TrialOutcome {
+        match guarded(|| self.pooled.run_trial(trial, &mut self.progress)) {
+            Ok(TrialOutcome::Finished) => self.finish(Ok(())),
+            Ok(outcome) => return outcome,
+            Err(error) if trial.was_stopped() || is_limit(&error) => {
+                return TrialOutcome::Unfinished;
+            }
+            Err(error) => self.finish(Err(error)),
+        }
+        TrialOutcome::Finished
+    }
+
+    fn fail(&mut self, error: Error) {
+        let applied = &self.pooled.query.queries.reads.applied;
+        let error = if applied.is_closed() { applied.end_error() } else { error };
+        self.finish(Err(error));
+    }
+}
+
+/// Whether a query could succeed with more than a trial's resources.
+fn is_limit(error: &Error) -> bool {
+    matches!(error.code, ErrorCode::LimitExceeded | ErrorCode::Overloaded)
+}
+
+impl QueryTask {
+    fn finish(&mut self, result: Result<(), Error>) {
+        if let Err(error) = &result
+            && self.progress.audit == AuditState::Owed
+        {
+            self.pooled.record_unfinished(error.code);
+        }
+        let result = result.map_err(|error| self.pooled.name_time_limit(error));
+        match (self.progress.sender.take(), result) {
+            // It failed before the columns were known.
+            (Some(sender), Err(error)) => drop(sender.send(Err(error))),
+            (_, result) => self.pooled.pipe.finish(result),
+        }
+    }
+}
+
+/// The parts of a [`QueryTask`] that no run changes.
+struct PooledQuery {
     query: Query,
     started: Instant,
     timeout: Duration,
     pipe: Arc<Pipe>,
 }
 
-impl RunningQuery {
-    fn run(self, sender: ColumnSender) {
-        let mut sender = Some(sender);
-        let result = guarded(|| self.send_columns_and_rows(&mut sender));
-        let result = result.map_err(|error| self.name_time_limit(error));
-        match (sender, result) {
-            // It failed before the columns were known.
-            (Some(sender), Err(error)) => drop(sender.send(Err(error))),
-            (_, result) => self.pipe.finish(result),
-        }
-    }
-
-    fn send_columns_and_rows(&self, sender: &mut Option<ColumnSender>) -> Result<(), Error> {
-        let Some(left) = self.timeout.checked_sub(self.started.elapsed()) else {
-            return Err(self.timed_out());
-        };
+impl PooledQuery {
+    /// Streams the rows. An audited query responds only after its first record, so that it fails as
+    /// a whole if the record cannot be written.
+    fn run(&self, progress: &mut Progress) -> Result<(), Error> {
         let query = &self.query;
-        let QueryRequest { sql, params, .. } = &query.request;
-        let snapshot = query.snapshot.clone();
-        let limits = query.queries.limits(query.caller.tenant_id(), left);
-        let prepared = query.queries.statements.prepare(snapshot, sql, params, &limits)?;
-        let audit = query.admit(&prepared)?;
-        let mut columns = Some(prepared.columns().to_vec());
-        let mut send_columns = || {
-            if let Some((sender, columns)) = sender.take().zip(columns.take()) {
-                let _ = sender.send(Ok(columns));
-            }
-        };
-        self.send_rows(prepared, audit, &mut send_columns)
-    }
-
-    /// An audited query responds only after its first record, so that it fails as a whole if the
-    /// record cannot be written.
-    fn send_rows(
-        &self,
-        prepared: PreparedStatement,
-        mut audit: Option<QueryAudit<'_>>,
-        send_columns: &mut dyn FnMut(),
-    ) -> Result<(), Error> {
-        let deadline = self.started + self.timeout;
+        let limits = query.queries.limits(query.caller.tenant_id(), self.time_left()?);
+        let prepared = self.prepare(&limits)?;
+        let mut audit = query.admit(&prepared)?;
+        let mut columns = prepared.columns().to_vec();
         if audit.is_none() {
-            send_columns();
+            progress.send_columns(&mut columns);
+        } else {
+            progress.audit = AuditState::Recorded;
         }
-        let (mut recorded, mut sent) = (Ok(()), Ok(SendOutcome::Sent));
+        let deadline = self.started + self.timeout;
+        let mut recorded = Ok(());
+        let mut sent = Ok(SendOutcome::Sent);
         let mut sink = |batch| {
             recorded = audit.as_mut().map_or(Ok(()), |audit| block_on(audit.record(false)));
             if recorded.is_err() {
                 return false;
             }
-            send_columns();
+            progress.send_columns(&mut columns);
+            progress.has_sent_rows = true;
             sent = self.send(batch, deadline);
             sent == Ok(SendOutcome::Sent)
         };
         let result = prepared.run(&mut sink, self.pipe.cancelled());
         recorded?;
         audit.map_or(Ok(()), |audit| block_on(audit.finish()))?;
-        send_columns();
-        if let Err(error) = &result {
-            self.query.queries.reads.loader.damage().note_error(error);
+        progress.send_columns(&mut columns);
+        self.conclude(result, sent?)
+    }
+
+    /// Collects the rows, and sends them only if the statement ends within the trial's limits.
+    fn run_trial(
+        &self,
+        trial: &Arc<Trial>,
+        progress: &mut Progress,
+    ) -> Result<TrialOutcome, Error> {
+        debug_assert!(!progress.has_sent_rows);
+        let prepared = self.prepare(&self.query.queries.trial_limits(trial, self.time_left()?))?;
+        let audit = self.query.admit(&prepared)?;
+        if audit.is_some() && progress.audit == AuditState::Unneeded {
+            progress.audit = AuditState::Owed;
         }
-        let applied = &self.query.queries.reads.applied;
+        let mut columns = prepared.columns().to_vec();
+        let mut batches = Vec::new();
+        let mut bytes = 0;
+        let mut fits_pipe = true;
+        let mut sink = |batch: Bytes| {
+            fits_pipe = bytes < MAX_AHEAD_BYTES;
+            bytes += batch.len();
+            batches.push(batch);
+            fits_pipe
+        };
+        let result = prepared.run(&mut sink, self.pipe.cancelled());
+        if !fits_pipe {
+            return Ok(TrialOutcome::TooLarge);
+        }
+        if trial.was_stopped() || result.as_ref().is_err_and(is_limit) {
+            return Ok(TrialOutcome::Unfinished);
+        }
+        if let Some(audit) = audit {
+            block_on(audit.finish())?;
+            progress.audit = AuditState::Recorded;
+        }
+        progress.send_columns(&mut columns);
+        let mut sent = SendOutcome::Sent;
+        for batch in batches {
+            sent = self.pipe.send(batch, self.started + self.timeout);
+            debug_assert_ne!(sent, SendOutcome::TimedOut);
+        }
+        self.conclude(result, sent).map(|()| TrialOutcome::Finished)
+    }
+
+    fn time_left(&self) -> Result<Duration, Error> {
+        self.timeout.checked_sub(self.started.elapsed()).ok_or_else(|| self.timed_out())
+    }
+
+    fn prepare(&self, limits: &QueryLimits) -> Result<PreparedStatement, Error> {
+        let Query { queries, request, snapshot, .. } = &self.query;
+        let snapshot = snapshot.clone();
+        queries.statements.prepare(snapshot, &request.sql, &request.params, limits)
+    }
+
+    /// The end of the rows, given the statement's result and what became of its last batch.
+    fn conclude(&self, result: Result<(), Error>, sent: SendOutcome) -> Result<(), Error> {
+        let reads = &self.query.queries.reads;
+        if let Err(error) = &result {
+            reads.loader.damage().note_error(error);
+        }
+        let applied = &reads.applied;
         match sent {
-            Err(error) => Err(error),
-            Ok(SendOutcome::TimedOut) => Err(self.timed_out()),
+            SendOutcome::TimedOut => Err(self.timed_out()),
             // Rows are missing. Either the reader has gone, and nobody gets the error, or the
             // engine closes, and the reader must not take the rows that it got for the whole
             // result.
-            Ok(SendOutcome::Cancelled) => Err(applied.end_error()),
-            _ if applied.is_closed() => result.map_err(|_| applied.end_error()),
-            _ => result,
+            SendOutcome::Cancelled => Err(applied.end_error()),
+            SendOutcome::Sent if applied.is_closed() => result.map_err(|_| applied.end_error()),
+            SendOutcome::Sent => result,
+        }
+    }
+
+    /// Records an audited statement that only had unfinished trials. Its caller has got no rows,
+    /// but can tell that it was not short, which may depend on the data.
+    fn record_unfinished(&self, code: ErrorCode) {
+        let Query { queries, caller, request, .. } = &self.query;
+        if queries.reads.applied.is_closed() {
+            return;
+        }
+        if let Err(error) = block_on(record_failure(&queries.reads, caller, request, code)) {
+            tracing::warn!(%error, "an unfinished query has no audit record");
         }
     }
 

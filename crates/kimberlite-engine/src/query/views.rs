@@ -33,7 +33,7 @@ pub(crate) async fn set_view(
     loop {
         let validator = Validator { queries: queries.clone(), caller: caller.clone(), started };
         let request = request.clone();
-        let view = reads.on(&reads.statements, &caller, move |_| validator.validate(request));
+        let view = reads.on_pool(&caller, move |_| validator.validate(request));
         let view = Box::new(deadline.bound("validating the view", view).await?);
         let change = WriteOperation::SetView { caller: caller.clone(), view };
         if let Some(body) = queries.writes.run_on_commit_thread(change, deadline.at()).await?? {

@@ -11,7 +11,7 @@ use crate::caller::Caller;
 use crate::grants::Action;
 use crate::panics::guarded;
 use crate::permissions;
-use crate::pool::{Pipe, PipeReader, QueryPool};
+use crate::pool::{Pipe, PipeReader, QueryPool, RepeatableScan};
 use crate::queue::Deadline;
 use crate::state::{AppliedState, Stream};
 use crate::wait::PositionReached;
@@ -73,10 +73,24 @@ impl ReadPath {
         caller: &Caller,
         work: impl FnOnce(&Pipe) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let guard = PipeReader(Arc::new(Pipe::new(caller.tenant_id(), None)));
+        let guard = PipeReader(Arc::new(Pipe::of_caller(caller, None)));
         let (pipe, (sender, response)) = (guard.0.clone(), oneshot::channel());
         pool.submit(&guard.0, Box::new(move || drop(sender.send(guarded(|| work(&pipe))))))?;
         // The pool drops waiting work when it closes.
+        response.await.unwrap_or_else(|_| Err(self.applied.end_error()))
+    }
+
+    /// Runs a scan among the statements. It must call its argument regularly and stop once that
+    /// returns false, after which it may be started again. Dropping the future cancels it.
+    pub(crate) async fn scan<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        scan: impl Fn(&dyn Fn() -> bool) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let guard = PipeReader(Arc::new(Pipe::of_caller(caller, None)));
+        let (sender, response) = oneshot::channel();
+        let task = Box::new(RepeatableScan::new(scan, guard.0.clone(), sender));
+        self.statements.submit_repeatable(&guard.0, task)?;
         response.await.unwrap_or_else(|_| Err(self.applied.end_error()))
     }
 

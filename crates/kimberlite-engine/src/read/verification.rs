@@ -22,7 +22,6 @@ use crate::audit::Delivery;
 use crate::blocks::{BlockBatch, BlockLoader, is_authentic};
 use crate::caller::Caller;
 use crate::errors;
-use crate::pool::Pipe;
 use crate::queue::Deadline;
 use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{Ledger, Stream, parse_block};
@@ -55,14 +54,14 @@ pub(crate) async fn verify(
     let loader = reads.loader.clone();
     let ledger = reads.applied.catalogue().ledger(stream.identity.tenant_id).cloned();
     let migration_end = reads.applied.catalogue().migration_end().filter(|_| !stream.is_internal());
-    let checked = reads.on(&reads.statements, &caller, move |work| {
-        let checked = check_chain(&stream, &loader, (end_offset, position), work)?;
-        let count = |ledger: Arc<Ledger>| count_given_up(&stream, &loader, &ledger, position);
+    let checked = reads.scan(&caller, move |may_continue| {
+        let checked = check_chain(&stream, &loader, (end_offset, position), may_continue)?;
+        let count = |ledger: &Ledger| count_given_up(&stream, &loader, ledger, position);
         let supplied_times = match migration_end.filter(|_| checked.first_bad_offset.is_none()) {
             Some(end) => stream.end_at(loader.index(), end)?,
             None => 0,
         };
-        Ok((checked, ledger.map_or(Ok(0), count)?, supplied_times))
+        Ok((checked, ledger.as_deref().map_or(Ok(0), count)?, supplied_times))
     });
     let (checked, given_up, supplied_times) = deadline.bound("the verification", checked).await?;
     let found = checked.response(position);
@@ -131,12 +130,12 @@ fn check_chain(
     stream: &Stream,
     loader: &BlockLoader,
     (end, position): (u64, u64),
-    work: &Pipe,
+    may_continue: &dyn Fn() -> bool,
 ) -> Result<CheckedChain, Error> {
     let chain = ChainVerifier::new(stream.identity.genesis(), 0);
     let mut checked = CheckedChain::new(chain, stream, loader, position);
     while !check_part(stream, loader, end, &mut checked)? {
-        if work.is_cancelled() {
+        if !may_continue() {
             return Err(errors::closed());
         }
     }

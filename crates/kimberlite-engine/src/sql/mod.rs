@@ -12,6 +12,7 @@ mod system_tables;
 use std::sync::Arc;
 
 pub(crate) use kimberlite_sql::execution::field_keys::{PathIndex, canonical_path};
+pub(crate) use kimberlite_sql::execution::resources::limits::TimeSlice;
 pub(crate) use kimberlite_sql::execution::resources::shared_memory::QueryMemory;
 pub(crate) use kimberlite_sql::execution::running::{Footprint, ScannedEvents};
 pub(crate) use kimberlite_sql::execution::snapshot::{

@@ -372,8 +372,8 @@ pub struct QueryConfig {
     pub timeout_ms: u64,
     /// Memory limit of one statement, in bytes.
     pub memory_bytes: u64,
-    /// Memory limit of all statements together, in bytes, in addition to 1 MiB for each; beyond it
-    /// a statement that needs more gets OVERLOADED.
+    /// Memory limit of all statements together, in bytes, in addition to 1 MiB for each and 48 MiB
+    /// for trials; beyond it a statement gets OVERLOADED, unless it finishes in a trial.
     pub total_memory_bytes: u64,
     /// The same limit for the statements of one tenant.
     pub tenant_memory_bytes: u64,
@@ -383,7 +383,7 @@ pub struct QueryConfig {
     /// Maximum number of rows that a statement may return.
     pub rows: u64,
     /// Number of statements that run at the same time. With three or more, one tenant may use all
-    /// but one.
+    /// but one. Short statements that would wait for long ones run on five further threads.
     pub threads: usize,
     /// Number of additional statements that may continue after running for a second while others
     /// wait; one tenant may use at most half of them.

@@ -83,6 +83,9 @@ impl TableCursor for AttestationsCursor {
                 return Err(Error::new(ErrorCode::QueryExecution, detail));
             }
         };
+        // A statement that is stopped and started again would commit a second record.
+        check(may_continue())?;
+        self.state.lift_time_slice();
         let id = system_rows(&self.state)?.attest(&attestation, &|| check(may_continue()))?;
         (self.row, self.is_at_end) = (Some((id, attestation)), false);
         Ok(())

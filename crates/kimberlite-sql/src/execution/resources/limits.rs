@@ -1,5 +1,6 @@
 //! The limits of one query.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use super::shared_memory::SharedMemory;
@@ -10,6 +11,13 @@ pub(crate) const VALUE_BYTES: u64 = 16 << 20;
 
 /// The length of the longest pattern of `LIKE` or `GLOB`, in bytes.
 pub(crate) const PATTERN_BYTES: u64 = 1_000;
+
+/// The time of a run that its caller will repeat if it does not finish.
+pub trait TimeSlice: Debug + Send + Sync {
+    /// Whether the run must stop. Once true, it stays true. It is called as often as the deadline
+    /// is checked.
+    fn is_spent(&self) -> bool;
+}
 
 /// What one query may use.
 #[derive(Clone, Debug)]
@@ -26,6 +34,9 @@ pub struct QueryLimits {
     /// Where it sorts and keeps what does not fit into SQLite's caches. Without it that counts as
     /// its memory.
     pub temporary: Option<Arc<TemporarySpace>>,
+    /// It fails with CANCELLED once this is spent.
+    #[doc(hidden)]
+    pub time_slice: Option<Arc<dyn TimeSlice>>,
 }
 
 impl Default for QueryLimits {
@@ -36,6 +47,7 @@ impl Default for QueryLimits {
             rows: 10_000_000,
             shared: None,
             temporary: None,
+            time_slice: None,
         }
     }
 }

@@ -19,6 +19,7 @@ use super::trials::Trials;
 use super::value_sets::ValueSets;
 use crate::execution::json::PathColumn;
 use crate::execution::resources::MemoryAccount;
+use crate::execution::resources::limits::TimeSlice;
 use crate::execution::resources::temporary_space::{QuerySpace, TemporaryFile};
 use crate::execution::{PathIndex, QueryLimits, Snapshot};
 
@@ -69,6 +70,7 @@ struct CurrentQuery {
     footprint: Option<Arc<Footprint>>,
     deadline: Option<Instant>,
     timeout_ms: u64,
+    time_slice: Option<Arc<dyn TimeSlice>>,
     failure: Option<Error>,
     /// The value that has caused the failure, if a function has rejected one.
     rejected_value: Option<Vec<u8>>,
@@ -118,6 +120,7 @@ impl QueryState {
             // A timeout beyond the range of the clock never ends.
             deadline: Instant::now().checked_add(Duration::from_millis(limits.timeout_ms)),
             timeout_ms: limits.timeout_ms,
+            time_slice: limits.time_slice.clone(),
             ..CurrentQuery::default()
         };
         drop(std::mem::replace(&mut *self.query(), query));
@@ -252,7 +255,14 @@ impl QueryState {
             self.fail(Error::new(ErrorCode::Cancelled, "the query was cancelled while it ran"));
             return false;
         }
-        let deadline = self.query().deadline;
+        let query = self.query();
+        let deadline = query.deadline;
+        let is_slice_spent = query.time_slice.as_ref().is_some_and(|slice| slice.is_spent());
+        drop(query);
+        if is_slice_spent {
+            self.fail(Error::new(ErrorCode::Cancelled, "the query has spent its time slice"));
+            return false;
+        }
         if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
             self.fail(self.timed_out());
             return false;
@@ -267,6 +277,11 @@ impl QueryState {
             }
         }
         true
+    }
+
+    /// Lets the query run until its deadline, before it has an effect that must not be repeated.
+    pub fn lift_time_slice(&self) {
+        self.query().time_slice = None;
     }
 
     fn timed_out(&self) -> Error {
