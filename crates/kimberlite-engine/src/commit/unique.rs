@@ -1,6 +1,7 @@
 //! Enforces unique indexes, using only memory: the owners that a lookup has found, pinned tails for
 //! the events since, and the group for staged ones.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use kimberlite_sql::execution::field_keys::FieldPath;
@@ -160,16 +161,19 @@ impl CommitGroup<'_> {
         }
         let tails = lock(&self.applied.tails);
         let tail = tails.claims.get(identity.stream_id, &index.path)?;
-        let mut later = RecentClaims::default();
-        for claim in tail.claims.iter().filter(|claim| claim.offset >= pin.start) {
+        // A subject may have had another's value in between, so only its newest claim counts.
+        let later = Vec::from_iter(tail.newest_claims().filter(|claim| claim.offset >= pin.start));
+        let changed: HashSet<_> = later.iter().map(|claim| claim.subject).collect();
+        let mut taken = HashSet::new();
+        for claim in later {
             if let ClaimedValue::Invalid(defect) = claim.value {
                 return Err(index.invalid_event(claim.offset, defect));
             }
-            let owner = claim.hash().and_then(|it| current_owner(it, &[&later], pin.start, owners));
-            if owner.is_some_and(|owner| owner.subject != claim.subject) {
+            let Some(value) = claim.hash() else { continue };
+            let is_owned = owners.get(&value).is_some_and(|it| !changed.contains(&it.subject));
+            if is_owned || !taken.insert(value) {
                 return Err(index.duplicate_values());
             }
-            later.add(claim);
         }
         Ok(Some(pin.stream.head().0))
     }
@@ -211,4 +215,93 @@ fn not_looked_up(index: &FieldIndex) -> Error {
     let detail =
         format!("the unique index on {path} of {streams:?} is newer than the append; try again");
     overloaded(detail, 1).without_effect()
+}
+
+#[cfg(test)]
+mod tests {
+    use kimberlite_wire::constant::ANY_OFFSET;
+    use kimberlite_wire::{EventBatch, NewEvent};
+
+    use super::*;
+    use crate::commit::bodies::stream_events;
+    use crate::commit::tests::{TestLog, caller, create_stream};
+    use crate::queue::{AppendOperation, ClaimPin, WriteOperation};
+    use crate::state::{Owners, Uniqueness};
+
+    const STREAM_ID: u64 = 2;
+    const PATH: &str = "$.email";
+
+    fn data(value: &str) -> String {
+        format!(r#"{{"email": "{value}"}}"#)
+    }
+
+    /// Appends the event of a word like `ann=a`, and returns the reason for its rejection, if any.
+    fn append(log: &mut TestLog, sequence: u64, word: &str) -> Option<ErrorReason> {
+        let (subject, value) = word.split_once('=').unwrap();
+        let batch = EventBatch::from_events([NewEvent::new(data(value)).subject(subject)]).unwrap();
+        let request = EventsRequest {
+            caller: caller(),
+            stream_id: STREAM_ID,
+            producer_id: 1,
+            sequence,
+            acked_below: 1,
+            count: 1,
+            digest: batch.crc(),
+            payload_len: batch.payload().len(),
+        };
+        let append = stream_events(None, STREAM_ID, ANY_OFFSET, batch);
+        let operation = WriteOperation::Append(AppendOperation { request, append });
+        log.commit(vec![operation]).remove(0).err().map(|error| error.reason())
+    }
+
+    /// The check has found `ann=a`, and these events commit before the index does. Returns the
+    /// reason for the index's rejection, or else for that of `new=a`.
+    fn create_after(words: &str) -> Option<ErrorReason> {
+        let mut log = TestLog::new();
+        log.commit(vec![create_stream()]);
+        log.commit(vec![WriteOperation::OpenProducer { caller: caller() }]);
+        assert_eq!(append(&mut log, 1, "ann=a"), None);
+        let index = FieldIndex {
+            streams: "events".into(),
+            path: PATH.into(),
+            unique: Some(Uniqueness::default()),
+            ..FieldIndex::default()
+        };
+        let applied = log.machine.applied.clone();
+        let stream = applied.catalogue().stream(STREAM_ID).unwrap().clone();
+        let (pin, _) = ClaimPin::new(&applied, &stream, &index);
+        let first = Claim::of(&FieldPath::new(PATH), 0, b"ann", data("a").as_bytes()).unwrap();
+        let owners = Arc::new(Owners::from([(first.hash().unwrap(), first.owner())]));
+        let mut sequence = 2;
+        for word in words.split(' ') {
+            assert_eq!(append(&mut log, sequence, word), None);
+            sequence += 1;
+        }
+        let creation = WriteOperation::SetIndex {
+            caller: caller(),
+            index: Box::new(index),
+            is_dropped: false,
+            checked: Some(Box::new(CheckedStream { valid_at: 0, pin, owners })),
+        };
+        match log.commit(vec![creation]).remove(0) {
+            Ok(response) => assert!(response.is_some()),
+            Err(error) => return Some(error.reason()),
+        }
+        append(&mut log, sequence, "new=a")
+    }
+
+    /// A duplicate that ends before the index commits neither fails it nor hides the value's owner.
+    #[test]
+    fn only_a_lasting_duplicate_fails_the_creation() {
+        for (words, expected) in [
+            ("bob=a", Some(ErrorReason::DuplicateValues)),
+            ("bob=b cy=b", Some(ErrorReason::DuplicateValues)),
+            ("bob=a bob=b", Some(ErrorReason::ValueTaken)),
+            ("bob=a ann=b", Some(ErrorReason::ValueTaken)),
+            ("ann=b bob=a cy=a cy=c", Some(ErrorReason::ValueTaken)),
+            ("bob=a bob=b ann=c", None),
+        ] {
+            assert_eq!(create_after(words), expected, "{words}");
+        }
+    }
 }

@@ -46,7 +46,7 @@ pub(crate) struct ClaimTail {
     path: FieldPath,
     /// The offsets from which it must have all claims, each with its number of pins.
     pins: BTreeMap<u64, usize>,
-    pub(crate) claims: VecDeque<Claim>,
+    claims: VecDeque<Claim>,
     pub(crate) recent: RecentClaims,
     /// These have a pin of their own.
     first_owners: Option<FirstOwners>,
@@ -59,6 +59,11 @@ impl ClaimTail {
     pub(crate) fn first_owners(&self, index: &FieldIndex) -> Option<&FirstOwners> {
         let first = self.first_owners.as_ref()?;
         (first.index_id == index.id && first.created_ns == index.created_ns).then_some(first)
+    }
+
+    /// The newest claim of each subject, in order.
+    pub(crate) fn newest_claims(&self) -> impl Iterator<Item = &Claim> {
+        self.claims.iter().filter(|claim| self.recent.is_newest(claim))
     }
 
     fn add_block(&mut self, bytes: &[u8]) -> Result<(), Error> {
@@ -145,6 +150,10 @@ impl ClaimTails {
     ) {
         let tail = self.pin(stream_id, &index.path, start);
         tail.retire_first_owners();
+        // The claims so far were not checked, so a replaced one may hide the owner of its value.
+        let mut recent = RecentClaims::default();
+        tail.newest_claims().for_each(|claim| recent.add(claim));
+        tail.recent = recent;
         tail.first_owners = Some(FirstOwners {
             index_id: index.id,
             created_ns: index.created_ns,

@@ -12,6 +12,9 @@ use kimberlite_wire::{Attribute, Error, ErrorCode, ErrorReason, EventBatch};
 use super::field_index::FieldIndex;
 use super::value_window::{ValueHash, column_values};
 
+/// The most offsets that an error lists.
+const LISTED_OFFSETS: usize = 32;
+
 /// An event that has the field. It replaces the value that its subject had before.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Claim {
@@ -60,6 +63,21 @@ impl FieldIndex {
             self.path,
             self.streams,
             defect.describe()
+        ))
+    }
+
+    /// `offsets` are those of the subjects' newest claims, in ascending order.
+    pub(crate) fn doubtful_values(&self, offsets: &[u64]) -> Error {
+        let listed = Vec::from_iter(offsets.iter().take(LISTED_OFFSETS).map(u64::to_string));
+        let mut listed = listed.join(", ");
+        if let Some(last) = offsets.last().filter(|_| offsets.len() > LISTED_OFFSETS) {
+            listed += &format!(", and {} more up to {last}", offsets.len() - LISTED_OFFSETS);
+        }
+        Error::invalid(format!(
+            "the index on {} of {:?} cannot be unique, because erased or expired events may have \
+             replaced some values. Append the current value or null for the subjects of the events \
+             at these offsets: {listed}",
+            self.path, self.streams
         ))
     }
 
@@ -135,7 +153,8 @@ pub(crate) struct Owner {
 /// The owners of values at some offset of a stream.
 pub(crate) type Owners = HashMap<ValueHash, Owner>;
 
-/// The newest claims among consecutive events, all of which have passed the index's check.
+/// The newest claims among consecutive events. Its owners are right only if each claim has passed
+/// the index's check.
 #[derive(Debug, Default)]
 pub(crate) struct RecentClaims {
     by_value: Owners,
@@ -154,9 +173,14 @@ impl RecentClaims {
         self.by_subject.extend(later.by_subject);
     }
 
+    /// Whether a claim is its subject's newest.
+    pub(super) fn is_newest(&self, claim: &Claim) -> bool {
+        self.by_subject.get(&claim.subject) == Some(&claim.offset)
+    }
+
     /// Forgets the oldest claim.
     pub(super) fn remove(&mut self, claim: &Claim) {
-        if self.by_subject.get(&claim.subject) == Some(&claim.offset) {
+        if self.is_newest(claim) {
             self.by_subject.remove(&claim.subject);
         }
         if let Some(hash) = claim.hash()

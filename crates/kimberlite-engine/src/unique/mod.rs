@@ -5,6 +5,7 @@
 //! state names an owner, so a restart, a failover and a restore all find the same one in the log.
 
 mod check;
+mod doubts;
 mod erasure;
 mod events;
 mod expiry;

@@ -1,11 +1,15 @@
 //! Making an index unique.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use kimberlite_engine::{EngineOptions, Storage};
+use kimberlite_log::FaultyDisk;
 use kimberlite_testbed::wait_until;
 use kimberlite_wire::*;
 
 use super::*;
+use crate::gated_disk::GatedDisk;
 
 /// Only current values count as duplicates, and the error's query lists their subjects.
 #[test]
@@ -63,6 +67,82 @@ fn an_index_becomes_unique() {
     assert!(changes.map(|record| record["unique"] == true).eq([false, true, true]));
 }
 
+/// The offsets that the creation's error lists as doubtful.
+fn doubtful_offsets(site: &Site) -> String {
+    let error = make_unique(site, "users").unwrap_err();
+    error.detail.split_once("at these offsets: ").expect("a list").1.to_string()
+}
+
+/// A new index does not guess whether an erased event has replaced a value, and the error's remedy
+/// works. The erasure may have happened under an earlier index.
+#[test]
+fn a_new_index_revives_no_value_after_an_erasure() {
+    for had_index in [false, true] {
+        let site = Site::new(1);
+        let users = site.stream("users");
+        if had_index {
+            make_unique(&site, "users").unwrap();
+        }
+        write_each(&site, users, "ann=a ann=b bob=c bob bob=d cy=e cy=f dan=g dan= dan=h eve=i");
+        site.erase(at_offsets(users, &[1, 4, 9])).unwrap();
+        site.set_index("users", "email", true).unwrap();
+        let site = restart(site);
+        assert_eq!(doubtful_offsets(&site), "0, 2");
+        write_each(&site, users, "ann= bob=c");
+        assert_eq!(make_unique(&site, "users"), Ok(true));
+        assert_taken(site, users, "a b c d e f g h i", "c f i");
+    }
+}
+
+/// The same holds for an event that has expired after one that shares its block with a hold.
+#[test]
+fn a_new_index_revives_no_value_after_an_expiry() {
+    let site = Site::new(1);
+    let users = site.packed_stream("users");
+    assert!(claim(&site, users, "ann=a held=h"));
+    write_each(&site, users, "ann=b");
+    site.hold(0, "held");
+    site.pass_hours(2);
+    site.policy(expiring("users", 1));
+    assert_eq!(site.expire().unwrap().expired, 1);
+    assert_eq!(doubtful_offsets(&site), "0");
+}
+
+/// An erasure of a subject takes its oldest events, so the value that a period keeps is current.
+#[test]
+fn an_erasure_of_subjects_raises_no_doubt() {
+    let site = Site::new(1);
+    let [users, notes] = ["users", "notes"].map(|name| site.stream(name));
+    write_each(&site, users, "ann=a");
+    site.pass_hours(2);
+    write_each(&site, users, "ann=b bob=c");
+    site.erase(of_subject("bob")).unwrap();
+    site.visit(notes, "w x y z");
+    site.erase(at_offsets(notes, &[3])).unwrap();
+    site.policy(SetPolicyRequest { keep_for_ms: HOUR_MS, ..Default::default() });
+    assert_eq!(site.erase(of_subject("ann")).unwrap().kept, 1);
+    assert_eq!(make_unique(&site, "users"), Ok(true));
+    assert_taken(site, users, "a b c", "b");
+}
+
+/// Duplicates that end while the stream is being read do not fail the creation.
+#[test]
+fn appends_during_the_read_resolve_duplicates() {
+    let disk = Arc::new(GatedDisk::over(FaultyDisk::new(1)));
+    let admin = officer(open(EngineOptions { storage: Storage::Disk(disk.clone()), ..small() }));
+    let users = admin.stream("users");
+    write_each(&admin, users, "ann=a bob=a");
+    std::thread::scope(|scope| {
+        let stall = disk.stall_queries();
+        let creation = scope.spawn(|| make_unique(&admin, "users"));
+        wait_until("the creation reads the stream", || disk.blocked_reads() > 0);
+        write_each(&admin, users, "bob=b cy=a cy=c");
+        drop(stall);
+        assert_eq!(creation.join().unwrap(), Ok(true));
+    });
+    assert_eq!(taken(&admin, users, "a b c d"), "a b c");
+}
+
 /// While writers keep adding and removing a duplicate, the index is created only without one, and
 /// no append fails for another reason.
 #[test] // slow
@@ -76,7 +156,7 @@ fn concurrent_appends_leave_no_duplicate() {
             for name in ["bob", "cy"] {
                 let (site, is_created) = (&site, &is_created);
                 scope.spawn(move || {
-                    // Any duplicate during the creation fails it, so the writers must end.
+                    // Every attempt may meet a duplicate, so the writers must end.
                     for _ in (0..10).take_while(|_| !is_created.load(Ordering::SeqCst)) {
                         if claim(site, users, &format!("{name}=a")) {
                             // The index cannot exist while this duplicate does.
