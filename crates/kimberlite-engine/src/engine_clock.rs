@@ -25,8 +25,8 @@ pub struct ClockStats {
 
 impl Engine {
     /// Treats a clock that is over 360 days ahead of the log as a jump, which needs
-    /// [`Engine::confirm_clock`]. Call it before the first write. Members always do this.
-    /// A shorter gap of over 7.5 days is recorded in every audit trail.
+    /// [`Engine::confirm_clock`]. Call it before the first write. A shorter gap of over 7.5 days is
+    /// recorded in every audit trail.
     pub fn require_plausible_clock(&self) {
         self.removals().clock.require_plausible_gap();
         let clock = self.removals().read_clock();
@@ -38,6 +38,13 @@ impl Engine {
                 drop(self.record_act(tenant_id, None, "", &AdminAct::ClockGapAccepted(ahead_s)));
             }
         }
+    }
+
+    /// Makes a member treat a clock that is over 360 days ahead of the log as a jump. Call it once
+    /// the member leads or has caught up; until then, its log may end years ago.
+    #[doc(hidden)]
+    pub fn note_caught_up(&self) {
+        self.removals().clock.require_plausible_gap();
     }
 
     /// Compares the clock with the log, for monitoring.

@@ -66,6 +66,10 @@ pub(super) fn update(node: &Node) {
     if let Some((_, at)) = observed.target.take_if(|(target, _)| *target <= position) {
         observed.current_at = observed.current_at.max(Some(at));
     }
+    // This precedes the change of role, so that a leader decides nothing without it.
+    if observed.current_at.is_some() {
+        node.engine.note_caught_up();
+    }
     if observed.target.is_none() {
         observed.target = observed.heard.and_then(|heard| Some((heard.committed?, heard.at)));
     }

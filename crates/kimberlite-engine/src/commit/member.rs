@@ -58,7 +58,6 @@ impl ForwardedWrite {
 
 impl MemberCommitter {
     pub(crate) fn new(decider: Decider) -> MemberCommitter {
-        decider.clock.require_plausible_gap();
         MemberCommitter { decider, waiting: VecDeque::new(), turned_away: HashMap::new() }
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kimberlite_engine::{Engine, EngineOptions, MigrationOptions, MigrationWriter};
+use kimberlite_engine::{Engine, EngineOptions, MigrationOptions, MigrationWriter, member};
 use kimberlite_log::{DiskFault, FaultyDisk, UnsyncedWrites};
 use kimberlite_proof::MIGRATION_WRITER;
 use kimberlite_wire::*;
@@ -84,6 +84,22 @@ fn supplied_times_raise_no_doubt_about_the_clock() {
         site.expire().unwrap();
         assert_eq!(site.texts("s"), "2");
     }
+}
+
+/// A member that has applied only old entries sees no jump of its clock. It does if the whole log
+/// turns out to end there.
+#[test]
+fn a_member_judges_its_clock_after_catching_up() {
+    let disk = FaultyDisk::new(1);
+    migrate(&disk, &[START_NS - YEAR_NS], 0).unwrap();
+    let clock = Arc::new(ManualClock((START_NS + 2 * YEAR_NS).into()));
+    let options = EngineOptions { clock, ..on(&disk) };
+    member::found(&options).unwrap();
+    let member = member::open(&options).unwrap();
+    assert_eq!(member.engine.clock_stats().warning, None);
+    assert!(member.committer.accepts_clock());
+    member.engine.note_caught_up();
+    assert!(member.engine.clock_stats().has_jumped && !member.committer.accepts_clock());
 }
 
 /// A time must be after 1970 and not in the future, and a stream needs a valid name.
