@@ -6,7 +6,7 @@ use kimberlite::{CallOptions, Client, ErrorCode, StreamId, StreamInfo, VerifyRes
 use kimberlite_wire::{Tagged, Tags, tag};
 
 use super::streams::{expired_counts, hex};
-use super::verify_signed::{SignedOptions, print_supplied_times, print_unhashed_writers};
+use super::verify_signed::{SignedOptions, print_unhashed_writers};
 use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::escape;
@@ -98,7 +98,11 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         if let given_up @ 1.. = tags.or_default(tag::GIVEN_UP) {
             out.line(&format!("     events that were given up after damage: {given_up}"))?;
         }
-        print_supplied_times(&mut out, tags.or_default(tag::SUPPLIED_TIMES))?;
+        // These include removed events, unlike the count for a signed checkpoint.
+        if let end @ 1.. = tags.or_default(tag::SUPPLIED_TIMES) {
+            let last = end - 1;
+            out.line(&format!("     a migration supplied the commit times up to offset {last}"))?;
+        }
         // Scripts expect one line for each stream of a database that does not sign.
         if out.is_terminal || tags.or_default(tag::SIGNS) {
             print_unhashed_writers(&mut out, tags.or_default(tag::UNHASHED_WRITERS))?;

@@ -192,13 +192,6 @@ pub(super) fn print_unhashed_writers(out: &mut Output, count: u64) -> CliResult<
     }
 }
 
-pub(super) fn print_supplied_times(out: &mut Output, count: u64) -> CliResult<()> {
-    match count {
-        0 => Ok(()),
-        _ => out.line(&format!("     events whose commit time a migration supplied: {count}")),
-    }
-}
-
 async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str) -> CliResult<()> {
     let spinner = progress::spinner("verifying");
     // The ranges are printed before the command fails.
@@ -215,7 +208,11 @@ async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str
         "{status} events that match the signed checkpoint: {events} (streams: {streams})"
     ))?;
     print_unhashed_writers(&mut out, details.unhashed_writers)?;
-    print_supplied_times(&mut out, details.supplied_times)?;
+    if let count @ 1.. = details.supplied_times {
+        out.line(&format!(
+            "     remaining events whose commit time a migration supplied: {count}"
+        ))?;
+    }
     if details.sealed_ns > 0 {
         let [last, sealed] = [details.supplied_until_ns, details.sealed_ns].map(time::short);
         out.line(&format!("     supplied times end at {last}; sealed at {sealed}"))?;

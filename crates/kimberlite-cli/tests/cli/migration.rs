@@ -355,7 +355,10 @@ fn supplied_times_are_marked() {
         let verify = format!("verify --proof proof --public-key sign.pub --origin {origin}");
         assert_eq!(home.ok(&words(&verify)).contains("a migration supplied"), is_supplied);
     }
-    assert!(home.ok(&words("verify accounts")).contains("a migration supplied: 3\n"));
+    // The erased event is among the offsets, but not among the events that a checkpoint counts.
+    assert!(home.ok(&words("verify accounts")).contains("commit times up to offset 2\n"));
+    let signed = output_of(&home, "verify --signed-checkpoint checkpoint --public-key sign.pub");
+    assert!(signed.contains("remaining events whose commit time a migration supplied: 2\n"));
     let sealed = "SELECT data ->> '$.events' FROM _audit WHERE data ->> '$.event' = \
                   'migration_sealed' AND timestamp > 1700000000";
     assert_eq!(query(&home, sealed, &[]), "3");

@@ -273,6 +273,17 @@ fn turning_on_notices_misses_none() {
     }
 }
 
+/// A new group starts at the expired events, and its error says so.
+#[test]
+fn expiry_before_a_new_group_is_explained() {
+    let (client, id) = database(1);
+    let period = Duration::from_secs(1);
+    client.set_policy(&SetPolicyOptions::default().stream(id).expire_after(period), &NONE).unwrap();
+    wait_until("the expiry", || client.expire(&Default::default(), &NONE).unwrap().expired > 0);
+    let error = join(&client, group()).next(Some(TIMEOUT)).unwrap_err();
+    assert!(error.code == ErrorCode::Removed && error.detail.contains("it is new"), "{error}");
+}
+
 /// The error for events that expired behind a blocked partition names a remedy that works.
 #[test]
 fn expiry_behind_a_blocked_partition_is_explained() {

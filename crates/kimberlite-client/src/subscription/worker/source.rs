@@ -352,8 +352,8 @@ fn offer(
 fn explain_expiry(mut error: Error) -> Error {
     if error.code == ErrorCode::Removed {
         error.detail.push_str(
-            "; a blocked or lagging partition of the group had not passed the expired events, and \
-             may have missed some; set skip_expired to continue",
+            "; the group has not passed the expired events, because it is new, or has a blocked or \
+             lagging partition; set skip_expired to continue without them",
         );
     }
     error
