@@ -54,7 +54,7 @@ pub use encryption::Encryption;
 pub use erasures::decode_erasure_records;
 pub use forget::forget;
 pub use inventory::{GenerationInfo, GenerationState, list_generations};
-pub use kimberlite_engine::LaterRule;
+pub use kimberlite_engine::{LaterRule, ProtectedLoss};
 pub use repair::{RepairedSegment, repair, repair_with};
 pub use report::register;
 pub use restore::{

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use kimberlite_crypto::KeyRing;
-use kimberlite_engine::{LaterChanges, TrailGap};
+use kimberlite_engine::{LaterChanges, ProtectedLoss, TrailGap};
 use kimberlite_log::{
     DamagedSegment, LogEntry, LogRepair, ReadOnlyLog, RewrittenSegment, salvage_with_new_id,
 };
@@ -35,7 +35,8 @@ pub struct RepairedSegment {
 ///
 /// OFFSET_MISMATCH if the source is another database, CORRUPTION if it has another history,
 /// OFFSET_OUT_OF_RANGE if it is too old, STORAGE if the folder is in use. Unless every segment can
-/// be repaired, nothing is changed.
+/// be repaired, nothing is changed. CORRUPTION after the repair if the source's later removals have
+/// taken protected events.
 pub async fn repair(folder: &Path, source: &mut Source) -> Result<Vec<RepairedSegment>, Error> {
     repair_with(folder, None, source).await
 }
@@ -117,7 +118,7 @@ async fn remove_again(
         // The copy supplies only the records of the later entries.
         let unread = 0..=u64::MAX;
         let changes = LaterChanges::default();
-        let removed = engine.reapply_erasures(&later, &changes, &[unread]).and_then(|_| {
+        let removed = engine.reapply_erasures(&later, &changes, &[unread]).and_then(|done| {
             if engine.is_complete() {
                 // Removals that only the copy has show that the directory has lost entries.
                 if may_lack_entries || !later.is_empty() {
@@ -126,7 +127,8 @@ async fn remove_again(
                 if has_new_id || !later.is_empty() {
                     known_backups::record(&engine, Vec::new(), None, position, None)?;
                 }
-                return engine.compact_now();
+                engine.compact_now()?;
+                return check_nothing_lost(&done.losses);
             }
             let detail = "the copy lacks events that expired after the directory's last entry, so \
                           the repair is incomplete; restore the backup into a new directory";
@@ -136,6 +138,17 @@ async fn remove_again(
         engine.close_error().map_or(removed, Err)
     })
     .await
+}
+
+/// The copy still has what the directory has lost, so a restore is the remedy.
+fn check_nothing_lost(losses: &[ProtectedLoss]) -> Result<(), Error> {
+    let Some(first) = losses.first() else { return Ok(()) };
+    let detail = format!(
+        "the segments are repaired, but the directory lacks the copy's newest entries. Repeating \
+         their expiries has taken events that a summary, a unique value, a hold or a retention \
+         period may protect, the first in {first}; restore the backup into a new directory"
+    );
+    Err(Error::new(ErrorCode::Corruption, detail))
 }
 
 /// A segment that is lost with its footer has nothing left to compare, so the entry before it must

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use kimberlite_engine::{
-    ChainCheck, Engine, EngineOptions, LaterChanges, LaterRule, Storage, TrailGap,
+    ChainCheck, Engine, EngineOptions, LaterChanges, LaterRule, ProtectedLoss, Storage, TrailGap,
 };
 use kimberlite_log::{
     Disk, LogRepair, PendingRepair, SalvageOptions, SalvageReport, announced_removal, salvage,
@@ -26,6 +26,9 @@ pub struct SalvageOutcome {
     pub new_id: Option<[u8; 16]>,
     /// The truncated removals that affected remaining events.
     pub reapplied: Vec<ReappliedRemoval>,
+    /// The protected events that those removals took. A repair cannot fail for them as a restore
+    /// does, because it has truncated the log by then.
+    pub losses: Vec<ProtectedLoss>,
     /// The truncated holds and policies. Check those that have an obstacle.
     pub later_rules: Vec<LaterRule>,
     /// The truncated entries that are missing or damaged, and whose removals, holds and locks are
@@ -60,9 +63,14 @@ pub fn salvage_database(
         return Err(Error::new(ErrorCode::Corruption, detail));
     }
     if options.dry_run || !(needs_new_id || is_truncating) {
-        let (new_id, reapplied, later_rules) = Default::default();
-        let unreadable = later.unreadable;
-        let outcome = SalvageOutcome { report, new_id, reapplied, later_rules, unreadable };
+        let outcome = SalvageOutcome {
+            report,
+            new_id: None,
+            reapplied: Vec::new(),
+            losses: Vec::new(),
+            later_rules: Vec::new(),
+            unreadable: later.unreadable,
+        };
         return unfinished.map(|()| outcome);
     }
     let begin = || PendingRepair::begin(&*disk, report.last_index, options.at_first_damage);
@@ -112,6 +120,7 @@ impl TruncatedPart {
             }
             if let Err(error) = changes.add(&entry) {
                 tracing::warn!(%error, position, "skipping a malformed entry");
+                changes.skip();
             } else if position > end {
                 unreadable.extend((last_read + 1 < position).then(|| last_read + 1..=position - 1));
                 last_read = position;
@@ -119,8 +128,6 @@ impl TruncatedPart {
         })?;
         unreadable.extend((last_read < position).then(|| last_read + 1..=position));
         let mut changes = later.unwrap_or_default();
-        // A repair that failed here could never be finished.
-        changes.accepts_loss = true;
         let mut removals = changes.take_removals();
         removals.retain(|record| record.position > end);
         // Earlier damage may hide records whose effects a checkpoint has.
@@ -144,7 +151,7 @@ impl TruncatedPart {
         engine.begin_recovery();
         let notes = self.changes.erasure_notes();
         let remaining = notes.partition_point(|note| note.index <= end);
-        let reapplied =
+        let (reapplied, losses) =
             reapply(engine, &notes[remaining..], &self.removals, &self.changes, &self.unreadable)?;
         let later_rules = engine.carry_over(&self.changes)?;
         // A directory that only needs a new id is a copy, which may be older than its original.
@@ -154,7 +161,7 @@ impl TruncatedPart {
         let reports = self.changes.backup_reports.clone();
         known_backups::record(engine, reports, None, end, newest)?;
         let (new_id, unreadable) = (Some(engine.log_id()), self.unreadable.clone());
-        Ok(SalvageOutcome { report, new_id, reapplied, later_rules, unreadable })
+        Ok(SalvageOutcome { report, new_id, reapplied, losses, later_rules, unreadable })
     }
 }
 

@@ -13,7 +13,7 @@ use crate::engine::Engine;
 use crate::removal::{self, MemberSurvey, RemovalSettings, RemovalStats};
 use crate::report_files::ReportFile;
 use crate::response::BoxFuture;
-use crate::restore::{LaterChanges, LaterRule};
+use crate::restore::{LaterChanges, LaterRule, ReappliedRecords};
 use crate::state::Successor;
 use crate::stats::QuotaStats;
 use crate::sync::{Ordering, lock};
@@ -187,12 +187,13 @@ impl Engine {
         block_on(restore::reapply_notes(self.removals(), entries))
     }
 
-    /// Repeats later removals in a restored database that is not in use yet, regardless of holds
-    /// and policies. Blocks, and returns how many events each record removed.
+    /// Repeats later removals in a restored database that is not in use yet. Erasures are repeated
+    /// regardless of holds and policies. It blocks.
     ///
     /// An expiry is repeated only if an erasure relies on it, or its events are already compacted.
-    /// It leaves the events that a history needs if `later` shows that no erasure concerned them.
-    /// CORRUPTION if a record belongs to another history.
+    /// It leaves protected events if `later` shows that no erasure concerned them. The caller must
+    /// fail or report the others, which are in [`ReappliedRecords::losses`]. CORRUPTION if a record
+    /// belongs to another history.
     ///
     /// `unread` has the positions whose entries [`Engine::reapply_erasure_notes`] did not get. A
     /// request with a call among them stays open until an operator has repeated and settled it.
@@ -201,7 +202,7 @@ impl Engine {
         records: &[RemovalRecord],
         later: &LaterChanges,
         unread: &[RangeInclusive<u64>],
-    ) -> Result<Vec<u64>, Error> {
+    ) -> Result<ReappliedRecords, Error> {
         block_on(restore::reapply(self.removals(), records, later, unread))
     }
 

@@ -82,7 +82,7 @@ pub use read::log_reads::BackupProgress;
 pub use removal::{MemberProgress, MemberReports, MemberSurvey, RemovalSettings, RemovalStats};
 pub use report_files::{ReportFile, leave_backup_report};
 pub use response::{BoxFuture, PayloadStream, TaggedResponse};
-pub use restore::{LaterChanges, LaterRule};
+pub use restore::{LaterChanges, LaterRule, ProtectedLoss, ReappliedRecords};
 #[doc(hidden)]
 pub use state::TenantFilter;
 pub use state::chains::ChainCheck;

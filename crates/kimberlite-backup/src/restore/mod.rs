@@ -62,7 +62,8 @@ pub struct RestoreOptions {
 /// position that has been read and the backup's last.
 ///
 /// Erasures, holds and locked policies after the point are reapplied; [`restore_with`] lists them.
-/// REMOVED if the backup lacks events that expired later.
+/// REMOVED if the backup lacks events that expired later, or if a later erasure would make
+/// protected events expire again.
 ///
 /// CORRUPTION if any part of the backup is damaged or missing. To accept the loss of entries after
 /// the point, name the last intact position: as the point, or for an earlier point, in

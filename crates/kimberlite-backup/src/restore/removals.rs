@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use kimberlite_engine::{ChainCheck, Engine, LaterChanges, LaterRule, TrailGap};
+use kimberlite_engine::{ChainCheck, Engine, LaterChanges, LaterRule, ProtectedLoss, TrailGap};
 use kimberlite_log::LogEntry;
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::{Error, ErrorCode, RemovalRecord};
@@ -274,7 +274,9 @@ impl LaterRemovals {
         let unskipped = notes.partition_point(|note| note.index <= self.skip_after);
         self.records.retain(|record| record.position <= self.skip_after || is_of_requests(record));
         let notes = &notes[..unskipped];
-        let reapplied = reapply(engine, notes, &self.records, &log.changes, &log.unread())?;
+        let (reapplied, losses) =
+            reapply(engine, notes, &self.records, &log.changes, &log.unread())?;
+        check_nothing_lost(&losses, log.intact_end())?;
         for tenant_id in engine.tenant_ids().into_iter().filter(|_| self.skipped_unreadable) {
             self.skipped.entry(tenant_id).or_default();
         }
@@ -302,23 +304,41 @@ impl LaterRemovals {
     }
 }
 
-/// Repeats later removals with their notes, and lists those that affected any events.
+/// The backup still has the protected events, so a restore never gives them up. It can restore the
+/// positions up to `intact_end`.
+fn check_nothing_lost(losses: &[ProtectedLoss], intact_end: u64) -> Result<(), Error> {
+    let Some((first, last)) = losses.first().zip(losses.last()) else { return Ok(()) };
+    let mut remedy = format!("--skip-erasures-after {}", first.position.saturating_sub(1));
+    if last.position <= intact_end {
+        remedy = format!("a position of at least {}, or {remedy}", last.position);
+    }
+    let detail = format!(
+        "a later erasure makes the restore repeat the expiry at position {}, but a summary, a \
+         unique value, a hold or a retention period protects events of {first} that cannot be told \
+         apart from erased ones. Use {remedy} and repeat the skipped erasures",
+        first.position
+    );
+    Err(Error::new(ErrorCode::Removed, detail))
+}
+
+/// Repeats later removals with their notes. Lists those that affected any events, and the protected
+/// events that they took.
 pub(crate) fn reapply(
     engine: &Engine,
     notes: &[LogEntry],
     records: &[RemovalRecord],
     later: &LaterChanges,
     unread: &[RangeInclusive<u64>],
-) -> Result<Vec<ReappliedRemoval>, Error> {
+) -> Result<(Vec<ReappliedRemoval>, Vec<ProtectedLoss>), Error> {
     engine.reapply_erasure_notes(notes)?;
-    let counts = engine.reapply_erasures(records, later, unread)?;
+    let removed = engine.reapply_erasures(records, later, unread)?;
     engine.restore_erasure_subjects(notes)?;
-    let effective = records.iter().zip(counts).filter(|(_, events)| *events > 0);
+    let effective = records.iter().zip(removed.events).filter(|(_, events)| *events > 0);
     let reapplied = effective.map(|(record, events)| {
         let RemovalRecord { tenant_id, position, timestamp_ns, .. } = *record;
         ReappliedRemoval { tenant_id, position, timestamp_ns, events, is_expiry: is_expiry(record) }
     });
-    Ok(reapplied.collect())
+    Ok((reapplied.collect(), removed.losses))
 }
 
 /// The erasure of a request's stored subjects is never skipped, because a backup may lack them.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
-use kimberlite::ErrorCode::{Corruption, OffsetOutOfRange};
+use kimberlite::ErrorCode::{Corruption, OffsetOutOfRange, Removed};
 use kimberlite_backup::RestorePoint::{Latest, Position, Time};
 use kimberlite_backup::{RestoreOptions, restore_with};
 use kimberlite_engine::{Clock, EngineOptions, SystemClock};
@@ -131,6 +131,28 @@ fn kept_events_stay_expired() {
         restore_new(&place, &place.store(), Position(target), skip).unwrap();
         assert_eq!(subjects(&place.path("new")), expected);
     }
+}
+
+/// A restore fails instead of repeating the expiry of a held event, and both remedies work.
+#[test] // slow
+fn a_restore_loses_no_held_event() {
+    let place = Place::new();
+    let database = Database::open(&place.path("db"));
+    database.hold("case", 0, "ann");
+    let target = database.visit(&["ann"]);
+    place.back_up("db").unwrap();
+    database.release("case");
+    let expiry = database.expire(1);
+    database.erase("bob");
+    place.back_up("db").unwrap();
+
+    let restore = |position, skip| restore_new(&place, &place.store(), Position(position), skip);
+    let advice = format!("at least {expiry}, or --skip-erasures-after {}", expiry - 1);
+    assert_refused(restore(target, None), Removed, &advice);
+    restore(target, Some(expiry - 1)).unwrap();
+    assert_eq!(subjects(&place.path("new")), ["ann"]);
+    restore(expiry, None).unwrap();
+    assert!(subjects(&place.path("new")).is_empty());
 }
 
 const DAY_NS: u64 = 86_400_000_000_000;

@@ -51,6 +51,34 @@ fn truncated_removals_and_holds_are_reapplied() {
     }
 }
 
+/// A repair reports a held event that it must expire again, because an erasure may have concerned
+/// it, or because compaction has emptied its block.
+#[test] // slow
+fn protected_losses_are_reported() {
+    for is_compacted in [false, true] {
+        let place = Place::new();
+        let db = place.path("db");
+        let database = Database::open(&db);
+        database.hold("case", 0, "ann");
+        let end = database.visit(&["ann"]);
+        database.hold("unrelated", 0, "cy");
+        database.release("case");
+        database.expire(1);
+        database.append(1, 30_000);
+        if is_compacted {
+            database.compact();
+        } else {
+            database.erase("bob");
+        }
+        drop(database);
+        damage_after(&db, end);
+        let losses = salvage(&place).unwrap().losses;
+        let described = Vec::from_iter(losses.iter().map(ToString::to_string));
+        assert_eq!(described, [r#"stream "visits" of tenant 1 (offsets: 0)"#], "{is_compacted}");
+        assert!(subjects(&db).is_empty());
+    }
+}
+
 /// A backup that was reported after the damage still has the remaining events. The damage may
 /// hide the reports of others.
 #[test]

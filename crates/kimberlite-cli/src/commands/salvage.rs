@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
-use kimberlite_backup::salvage_database;
+use kimberlite_backup::{ProtectedLoss, salvage_database};
 use kimberlite_log::{Disk, SalvageOptions, SalvageReport, SetAsideFile, repair_from_parity};
 
 use super::restore::{print_reapplied, print_rules};
 use crate::failure::{CliResult, Failure, exit};
-use crate::output::{Output, note};
+use crate::output::{Output, escape, note};
 use crate::time::rfc3339;
 
 /// Options of a repair that has nothing but the folder.
@@ -30,7 +30,8 @@ pub(crate) struct Options {
     new_origin: bool,
 }
 
-/// Repairs the folder and says what was done. Fails if damage remains.
+/// Repairs the folder and says what was done. Fails if damage remains, or if protected events
+/// are lost.
 pub(crate) fn run(disk: Arc<dyn Disk>, options: &Options) -> CliResult<()> {
     let Options { dry_run, at_first_damage, new_origin } = *options;
     let repaired = repair_from_parity(disk.clone(), dry_run)?;
@@ -66,8 +67,9 @@ pub(crate) fn run(disk: Arc<dyn Disk>, options: &Options) -> CliResult<()> {
             last - first + 1
         ));
     }
+    let losses = report_losses(&outcome.losses);
     if report.remaining.is_empty() {
-        return Ok(());
+        return losses;
     }
     let message = "the database opens, but any events in these damaged parts cannot be read";
     if dry_run && report.remaining.iter().all(|damage| repaired.contains(&damage.segment)) {
@@ -77,6 +79,23 @@ pub(crate) fn run(disk: Arc<dyn Disk>, options: &Options) -> CliResult<()> {
     Err(Failure::new(exit::NOT_VERIFIED, message).hint(
         "`kimberlite verify` shows whether there are any, and `kimberlite repair DIRECTORY --from \
          BACKUP_OR_ADDRESS` restores them; --at-first-damage also discards all later, intact events",
+    ))
+}
+
+/// Lists the protected events that a reapplied expiry has taken, and fails if there are any.
+fn report_losses(losses: &[ProtectedLoss]) -> CliResult<()> {
+    for loss in losses {
+        let line = format!("the expiry at position {} took events of {loss}", loss.position);
+        note(&format!("warning: {}", escape::text(&line)));
+    }
+    if losses.is_empty() {
+        return Ok(());
+    }
+    let message = "the database opens, but a summary, a unique value, a hold or a retention period \
+                   may protect the expired events above, so their subjects may load as empty";
+    Err(Failure::new(exit::NOT_VERIFIED, message).hint(
+        "restore a backup instead, or compare the streams' subjects with a backup or a read model \
+         and append a summary for each one that is missing",
     ))
 }
 

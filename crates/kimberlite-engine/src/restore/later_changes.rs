@@ -45,9 +45,6 @@ pub struct LaterChanges {
     /// By tenant and stream: the summary types that commands have registered.
     pub(super) summaries: BTreeMap<(u64, u64), SummaryTypes>,
     pub(super) subjects: LaterSubjects,
-    /// Whether a repeated expiry may take events that a history needs, instead of failing.
-    #[doc(hidden)]
-    pub accepts_loss: bool,
     /// By tenant: the newest step of a move.
     pub(super) moves: BTreeMap<u64, Move>,
     /// The names of writers that the restored log has left blank, by number.
@@ -119,7 +116,7 @@ impl LaterChanges {
                 let origin = (header.tenant_id, header.timestamp_ns);
                 block.events().for_each(|record| self.accesses.add(origin, *index, record));
             } else {
-                self.subjects.add_block(*index, header, bytes)?;
+                self.subjects.add_block(*index, bytes)?;
             }
             Ok(true)
         })
@@ -189,9 +186,7 @@ impl LaterChanges {
             }
             Command::NoteErasure { note, .. } if !note.call.selection.is_by_offset() => {
                 for stream in &note.streams {
-                    for offsets in stream.kept.ranges() {
-                        self.subjects.add_kept(position, stream.stream_id, offsets);
-                    }
+                    self.subjects.add_kept(position, stream.stream_id, &stream.kept);
                 }
             }
             Command::SetHold { tenant_id, name, hold: Some(hold) } => {

@@ -13,6 +13,7 @@ use kimberlite_wire::{CopyRemovalsResponse, Error, ErrorCode, Operation, Removal
 use serde_json::json;
 
 use super::later_changes::LaterChanges;
+use super::losses::ProtectedLoss;
 use super::spared::RepeatedExpiry;
 use crate::caller::Caller;
 use crate::erasure::{records, stored_subjects};
@@ -77,24 +78,43 @@ pub(crate) fn removal_records(reads: &ReadPath, after: u64) -> Result<Vec<Remova
     Ok(page.into_values().flatten().collect())
 }
 
-/// See [`crate::Engine::reapply_erasures`].
-pub(crate) async fn reapply(
-    path: &Arc<RemovalPath>,
-    records: &[RemovalRecord],
-    later: &LaterChanges,
-    unread: &[RangeInclusive<u64>],
-) -> Result<Vec<u64>, Error> {
-    let decode = |stored: &RemovalRecord| {
-        LedgerEntry::decode(&stored.record).map_err(|error| match error.code {
-            ErrorCode::VersionMismatch => error,
-            _ => Error::new(ErrorCode::Corruption, "a removal record is malformed"),
-        })
-    };
-    let mut hashes = HashSet::new();
-    let mut closed = HashMap::new();
-    let mut unknown = BTreeSet::new();
-    for stored in records {
-        if let LedgerEntry::Erase(erase) = decode(stored)? {
+/// What [`crate::Engine::reapply_erasures`] has removed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReappliedRecords {
+    /// The number of events for each record.
+    pub events: Vec<u64>,
+    /// The protected events among them, in the order of their records.
+    pub losses: Vec<ProtectedLoss>,
+}
+
+/// What the later erasures mean for the records before them.
+struct LaterErasures {
+    /// The body hashes of the shared blocks that they have redacted.
+    hashes: Arc<HashSet<Hash>>,
+    /// By tenant and stream, or 0 for all streams: the position of the last closing record.
+    closed: HashMap<(u64, u64), u64>,
+    /// The requests of which a call's notes are unread.
+    unknown: BTreeSet<(u64, Hash)>,
+    /// The position of the last record that concerns clients' events. Those that erase a request's
+    /// stored subjects remain even among skipped erasures.
+    last_position: u64,
+}
+
+impl LaterErasures {
+    fn of(records: &[RemovalRecord], unread: &[RangeInclusive<u64>]) -> Result<Self, Error> {
+        let mut hashes = HashSet::new();
+        let mut closed = HashMap::new();
+        let mut unknown = BTreeSet::new();
+        let mut last_position = 0;
+        for stored in records {
+            let LedgerEntry::Erase(erase) = decode(stored)? else {
+                last_position = stored.position;
+                continue;
+            };
+            if !erase.is_of_requests(stored.tenant_id) {
+                last_position = stored.position;
+            }
             hashes.extend(erase.shared.iter().map(|block| block.body_hash));
             if erase.is_closing() {
                 closed.insert((stored.tenant_id, erase.stream_id), stored.position);
@@ -105,43 +125,61 @@ pub(crate) async fn reapply(
                 }
             }
         }
+        Ok(LaterErasures { hashes: Arc::new(hashes), closed, unknown, last_position })
     }
-    let (hashes, mut counts) = (Arc::new(hashes), Vec::new());
+}
+
+fn decode(stored: &RemovalRecord) -> Result<LedgerEntry, Error> {
+    LedgerEntry::decode(&stored.record).map_err(|error| match error.code {
+        ErrorCode::VersionMismatch => error,
+        _ => Error::new(ErrorCode::Corruption, "a removal record is malformed"),
+    })
+}
+
+/// See [`crate::Engine::reapply_erasures`].
+pub(crate) async fn reapply(
+    path: &Arc<RemovalPath>,
+    records: &[RemovalRecord],
+    later: &LaterChanges,
+    unread: &[RangeInclusive<u64>],
+) -> Result<ReappliedRecords, Error> {
+    let LaterErasures { hashes, closed, unknown, last_position } =
+        LaterErasures::of(records, unread)?;
+    let mut result = ReappliedRecords::default();
     let mut kept = HashMap::new();
-    let last_position = records.last().map_or(0, |last| last.position);
-    // Unread entries may hide what an erasure has selected.
-    let has_all_entries = unread.iter().all(|gap| *gap.start() > last_position);
     // The records of one position concern different streams, so they commit together again.
     for entry in records.chunk_by(|a, b| (a.tenant_id, a.position) == (b.tenant_id, b.position)) {
-        let (tenant_id, position) = (entry[0].tenant_id, entry[0].position);
+        let RemovalRecord { tenant_id, position, timestamp_ns, .. } = entry[0];
         let is_closed_later = |scope| closed.get(&(tenant_id, scope)) > Some(&position);
         let mut batch = Reapplied { task: Task::local(path, tenant_id), records: Vec::new() };
         let mut events = 0;
         for stored in entry {
             let record = decode(stored)?;
-            let is_repeated = match &record {
-                // A later erasure could not search the expired events.
-                _ if is_closed_later(0) || record.expired_stream().is_some_and(is_closed_later) => {
-                    true
+            // A later erasure could not search the expired events.
+            let precedes_erasure =
+                is_closed_later(0) || record.expired_stream().is_some_and(is_closed_later);
+            let is_repeated = precedes_erasure || batch.is_record_needed(&record, &mut kept)?;
+            if is_repeated && let Some((stream, expiring)) = batch.expiring(&record)? {
+                let stream_id = stream.identity.stream_id;
+                let requests = KeptEvents::cached(&mut kept, &path.reads, tenant_id)?;
+                let mut selected = later.subjects.selected(stream_id, position..=last_position);
+                if let Some(awaited) = requests.by_stream.get(&stream_id) {
+                    awaited.ranges().for_each(|range| selected.insert(range));
                 }
-                LedgerEntry::Expire(expiry) => {
-                    let stream = (expiry.stream_id, &expiry.genesis);
-                    batch.is_needed(stream, 0..expiry.end_offset, &mut kept)?
-                }
-                LedgerEntry::ExpireRanges(expiry) => batch.are_needed(expiry, &mut kept)?,
-                _ => false,
-            };
-            if is_repeated
-                && has_all_entries
-                && let Some((stream, expiring)) = batch.expiring(&record)?
-                && later.subjects.has_stream(stream.identity.stream_id)
-            {
-                let awaited = KeptEvents::cached(&mut kept, &path.reads, tenant_id)?;
-                let awaited = awaited.by_stream.get(&stream.identity.stream_id).cloned();
-                let mut expiry =
-                    RepeatedExpiry { later, stream, position, last_position, expiring };
-                if expiry.spare(&path.reads, &awaited.unwrap_or_default())? {
-                    counts.push(expiry.commit(path).await?);
+                let original_count = expiring.count();
+                let mut expiry = RepeatedExpiry {
+                    later,
+                    stream,
+                    position,
+                    timestamp_ns,
+                    last_position,
+                    precedes_erasure: precedes_erasure || requests.has_unlisted,
+                    selected,
+                    expiring,
+                };
+                result.losses.extend(expiry.spare(&path.reads)?);
+                if expiry.expiring.count() < original_count {
+                    result.events.push(expiry.commit(path).await?);
                     continue;
                 }
             }
@@ -151,7 +189,7 @@ pub(crate) async fn reapply(
                 LedgerEntry::ExpireRanges(expiry) if is_repeated => batch.expire_ranges(&expiry)?,
                 _ => 0,
             };
-            counts.push(count);
+            result.events.push(count);
             events += count;
         }
         if batch.records.iter().any(|record| matches!(record, LedgerEntry::Erase(_))) {
@@ -162,7 +200,7 @@ pub(crate) async fn reapply(
     for (tenant_id, reference) in unknown {
         interrupt(path, tenant_id, reference).await?;
     }
-    Ok(counts)
+    Ok(result)
 }
 
 /// Leaves a request to an operator. Its records do not show which subjects its calls had, whether
@@ -313,6 +351,21 @@ impl Reapplied {
         }
         self.task.notes.extend(search.take_marks(tenant_id));
         Ok(if erase.is_of_requests(tenant_id) { 0 } else { events })
+    }
+
+    /// Whether a record is an expiry that must be repeated although no erasure has followed it.
+    fn is_record_needed(
+        &self,
+        record: &LedgerEntry,
+        kept: &mut HashMap<u64, KeptEvents>,
+    ) -> Result<bool, Error> {
+        match record {
+            LedgerEntry::Expire(expiry) => {
+                self.is_needed((expiry.stream_id, &expiry.genesis), 0..expiry.end_offset, kept)
+            }
+            LedgerEntry::ExpireRanges(expiry) => self.are_needed(expiry, kept),
+            _ => Ok(false),
+        }
     }
 
     /// Whether an expiry covers events that an erasure kept, or blocks that are already compacted.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kimberlite::ErrorCode;
 use kimberlite_backup::{RestoreOptions, RestorePoint, Source, back_up, restore_with};
 use kimberlite_engine::{Clock, format_utc};
 
@@ -57,20 +58,31 @@ impl World {
         self.count("backups", 1);
     }
 
-    /// Continues on a single node that was restored to an earlier run of the backup.
+    /// Continues on a single node that was restored to an earlier run of the backup. If that would
+    /// lose protected events, it takes a later run, as the error advises.
     pub fn restore(&mut self) {
         let oldest = self.restore_points.len().saturating_sub(RESTORE_POINTS);
-        let chosen = self.workload.random.usize(oldest..self.restore_points.len());
-        let (position, then) = self.restore_points[chosen].clone();
+        let mut chosen = self.workload.random.usize(oldest..self.restore_points.len());
         self.back_up();
-        self.note(format!("restore to position {position}, next offset {}", then.events.len()));
 
         let store = self.place.store();
         let directory = self.place.path("restored");
-        let point = RestorePoint::Position(position);
         let mut options = RestoreOptions::default();
         options.clock = Some(self.clock.clone() as Arc<dyn Clock>);
-        block_on(restore_with(&store, &directory, point, &options, &mut |_, _| {})).unwrap();
+        let then = loop {
+            let (position, then) = self.restore_points[chosen].clone();
+            self.note(format!("restore to position {position}, next offset {}", then.events.len()));
+            let point = RestorePoint::Position(position);
+            let Err(error) =
+                block_on(restore_with(&store, &directory, point, &options, &mut |_, _| {}))
+            else {
+                break then;
+            };
+            let is_loss = error.code == ErrorCode::Removed && error.detail.contains("told apart");
+            assert!(is_loss, "{error}");
+            self.count("restores that would lose protected events", 1);
+            chosen += 1;
+        };
         let node = Node::open_copy(&directory, self.workload.random.u64(..), &self.clock);
         self.continue_on(Host::Single(node));
         self.roll_back_model(then);

@@ -23,6 +23,7 @@ mod notices;
 pub mod parity;
 mod quotas;
 mod reads;
+mod repeated_expiry;
 mod report_files;
 pub mod requests;
 mod resent;

@@ -38,12 +38,9 @@ pub fn reopened(site: &Site) -> [Site; 2] {
     [site.disk.duplicate(), segments_only(&site.disk)].map(|disk| site.on(disk))
 }
 
-/// Carries the later erasures of a database over to an earlier copy, as a restore does.
-pub fn reapply(from: &Site, to: &Site, with_notes: bool) {
-    try_reapply(from, to, with_notes).unwrap();
-}
-
-pub fn try_reapply(from: &Site, to: &Site, with_notes: bool) -> Result<(), Error> {
+/// Carries the later erasures of a database over to an earlier copy, as a restore does. Returns the
+/// offsets of the protected events that this has taken.
+pub fn reapply(from: &Site, to: &Site, with_notes: bool) -> Vec<u64> {
     let position = to.engine.position();
     let log = ReadOnlyLog::open(std::sync::Arc::new(from.disk.duplicate())).unwrap();
     let (reader, mut later) = (CommittedEntries::from(log.reader.clone()), Vec::new());
@@ -61,10 +58,10 @@ pub fn try_reapply(from: &Site, to: &Site, with_notes: bool) -> Result<(), Error
     notes.iter().for_each(|entry| changes.add(entry).unwrap());
     to.engine.reapply_erasure_notes(notes).unwrap();
     let records = from.engine.removal_records(position).unwrap();
-    to.engine.reapply_erasures(&records, &changes, &[])?;
+    let losses = to.engine.reapply_erasures(&records, &changes, &[]).unwrap().losses;
     to.engine.restore_erasure_subjects(notes).unwrap();
     to.compact();
-    Ok(())
+    losses.into_iter().flat_map(|loss| loss.offsets).flatten().collect()
 }
 
 /// `bills` has a period of two hours, and a hold protects the subject `a` in `visits`.

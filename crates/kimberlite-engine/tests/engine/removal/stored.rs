@@ -93,12 +93,12 @@ fn a_restore_reapplies_erasures() {
     let records = site.engine.removal_records(restored.engine.position()).unwrap();
     restored.hold(0, "");
     assert_eq!(
-        restored.engine.reapply_erasures(&records, &Default::default(), &[]).unwrap(),
+        restored.engine.reapply_erasures(&records, &Default::default(), &[]).unwrap().events,
         [2, 1, 1, 0, 0, 0, 0]
     );
     let position = restored.engine.position();
     assert_eq!(
-        restored.engine.reapply_erasures(&records, &Default::default(), &[]).unwrap(),
+        restored.engine.reapply_erasures(&records, &Default::default(), &[]).unwrap().events,
         [0; 7]
     );
     assert_eq!(restored.engine.position(), position);

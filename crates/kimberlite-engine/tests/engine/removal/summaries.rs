@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use kimberlite_wire::*;
 
-use super::requests::{reapply, reopened, try_reapply};
+use super::requests::reopened;
 use super::rule_races;
 use super::site::*;
 use crate::commands::{command, decided, emit, part, state};
@@ -208,62 +208,6 @@ fn a_registration_during_the_search_protects() {
         raced += usize::from(was_in_time);
     }
     assert!(raced > 0);
-}
-
-/// A restore repeats the expiries before an erasure. The summary that has allowed one may follow
-/// the target, so the events stay unless their subject was erased.
-#[test]
-fn a_repeated_expiry_leaves_what_a_history_needs() {
-    let site = Site::new(1);
-    for subject in ["kept", "erased", "returned", "held"] {
-        emit(&site, subject, "1");
-    }
-    emit(&site, "closed", "1");
-    emit(&site, "closed", "S");
-    site.policy(expiring("s", 1));
-    site.pass_hours(2);
-    let copy = site.disk.duplicate();
-    for subject in ["kept", "erased", "returned", "held"] {
-        emit(&site, subject, "S");
-    }
-    assert_eq!(expire(&site, false).0, 5);
-    site.erase(of_subject("erased")).unwrap();
-    site.erase(of_subject("returned")).unwrap();
-    emit(&site, "returned", "2");
-    site.hold(0, "held");
-    assert_eq!(site.erase(of_subject("held")).unwrap().kept, 1);
-    let restored = site.on(copy);
-    reapply(&site, &restored, true);
-    for restored in reopened(&restored) {
-        let subjects = ["kept", "erased", "returned", "held", "closed"];
-        assert_eq!(subjects.map(|it| state(&restored, part(it))), ["1", "", "", "", "S"]);
-    }
-}
-
-/// A restore fails instead of emptying a history that it cannot tell apart from an erased one.
-#[test]
-fn a_restore_that_cannot_spare_a_history_fails() {
-    for is_packed in [true, false] {
-        let site = Site::new(1);
-        let stream = if is_packed { site.packed_stream("s") } else { site.stream("s") };
-        site.write(stream, &["kept", "erased"].map(|subject| decided("1").subject(subject)));
-        set_policy(&site, expiring("s", 1), &["closed"], false).unwrap();
-        site.pass_hours(2);
-        let copy = site.disk.duplicate();
-        emit(&site, "kept", "S");
-        emit(&site, "erased", "S");
-        assert_eq!(expire(&site, false).0, 2);
-        site.erase(of_subject("erased")).unwrap();
-        if !is_packed {
-            // The summary that shows that the subject was not erased is gone too.
-            site.pass_hours(2);
-            emit(&site, "kept", "S");
-            expire(&site, false);
-            site.compact();
-        }
-        let error = try_reapply(&site, &site.on(copy), true).unwrap_err();
-        assert!(error.detail.contains("cannot be told apart"), "{error}");
-    }
 }
 
 /// A command that commits during a stranger's erasure leaves its history whole, even if that starts
