@@ -207,6 +207,11 @@ impl Subscription {
         self.inner.settle_with(outcome, error_type)
     }
 
+    /// See [`crate::Subscription::next_in_page`].
+    pub fn next_in_page(&self) -> Result<Option<usize>, Error> {
+        self.inner.next_in_page()
+    }
+
     /// See [`crate::Subscription::report_stop`].
     pub fn report_stop(&self) -> Result<(), Error> {
         self.inner.report_stop()

@@ -2,9 +2,10 @@
 
 use std::any::type_name;
 use std::future::poll_fn;
+use std::ops::Range;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
-use std::task::Poll;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use kimberlite_client::constant::DEFAULT_BATCH_SIZE;
@@ -28,8 +29,8 @@ pub enum Message<E = ()> {
     Removal(RemovalNotice),
 }
 
-/// The events of one call of the handler, and what its failure means.
-type HandlerCall = Arc<(Page, OnceLock<HandlerOutcome>)>;
+/// The page with the events of one call of the handler, and what its failure means.
+type HandlerCall = Arc<(Arc<Page>, OnceLock<HandlerOutcome>)>;
 
 /// An event that owns its data.
 #[derive(Debug)]
@@ -139,7 +140,7 @@ impl<E> Consumer<E> {
             }
             None => stop.request(),
         }
-        Ok(Worker { consumer: self, subscription, stop })
+        Ok(Worker { consumer: self, subscription, stop, takes_batches, last_page: None })
     }
 }
 
@@ -153,24 +154,27 @@ struct Worker<'a, E> {
     consumer: &'a Consumer<E>,
     subscription: Subscription,
     stop: Arc<Stop>,
+    takes_batches: bool,
+    last_page: Option<Arc<Page>>,
 }
 
 impl<E> Worker<'_, E> {
     /// `None` once the consumer is stopped or the client is closed.
-    async fn next(&self) -> Result<Option<(HandlerCall, Vec<Message<E>>)>, Error> {
-        while let Some(page) = self.next_page().await? {
+    async fn next(&mut self) -> Result<Option<(HandlerCall, Vec<Message<E>>)>, Error> {
+        while let Some((page, indexes)) = self.next_events().await? {
             let call = Arc::new((page, OnceLock::new()));
             let event = |index| ConsumedEvent { call: Arc::clone(&call), index };
             if self.consumer.has_notices
-                && event(0).attributes().event_type == Some(system_event_type::REMOVAL)
+                && event(indexes.start).attributes().event_type == Some(system_event_type::REMOVAL)
             {
-                let notice = parse_removal_notice(&String::from_utf8_lossy(call.0.data()))?;
+                let data = call.0.event(indexes.start).unwrap_or_default();
+                let notice = parse_removal_notice(&String::from_utf8_lossy(data))?;
                 return Ok(Some((call, vec![Message::Removal(notice)])));
             }
             let decode = |event| {
                 (self.consumer.decode)(&event).map(|v| Some(Message::Event(event, v?))).transpose()
             };
-            match (0..call.0.count()).map(event).filter_map(decode).collect::<Result<Vec<_>, _>>() {
+            match indexes.map(event).filter_map(decode).collect::<Result<Vec<_>, _>>() {
                 Ok(messages) if messages.is_empty() => self.settle(&call, None)?,
                 Ok(messages) => return Ok(Some((call, messages))),
                 Err(_) => self.settle(&call, Some("EventDecodeError"))?,
@@ -197,7 +201,7 @@ impl<E> Worker<'_, E> {
     }
 
     fn run_blocking<X>(
-        &self,
+        &mut self,
         client: &Client,
         mut handler: impl FnMut(Vec<Message<E>>) -> Result<(), X>,
     ) -> Result<(), Error> {
@@ -206,6 +210,24 @@ impl<E> Worker<'_, E> {
             self.settle(&call, handler(messages).is_err().then(type_name::<X>))?;
         }
         block_on(self.subscription.leave(&client.options))
+    }
+
+    /// Returns a page, and the indexes of its events that the handler gets next.
+    async fn next_events(&mut self) -> Result<Option<(Arc<Page>, Range<usize>)>, Error> {
+        let is_stopped = self.stop.poll(&Context::from_waker(Waker::noop())).is_ready();
+        if is_stopped {
+            return Ok(None);
+        }
+        if let Some(page) = &self.last_page
+            && let Some(index) = self.subscription.next_in_page()?
+        {
+            return Ok(Some((Arc::clone(page), index..index + 1)));
+        }
+        self.last_page = None;
+        let Some(page) = self.next_page().await? else { return Ok(None) };
+        let count = if self.takes_batches { page.count() } else { 1 };
+        let page = self.last_page.insert(Arc::new(page));
+        Ok(Some((Arc::clone(page), 0..count)))
     }
 
     async fn next_page(&self) -> Result<Option<Page>, Error> {
@@ -252,7 +274,7 @@ impl Client {
         consumer: &Consumer<E>,
         mut handler: impl AsyncFnMut(Message<E>) -> Result<(), X>,
     ) -> Result<(), Error> {
-        let worker = consumer.join(self, false).await?;
+        let mut worker = consumer.join(self, false).await?;
         while let Some((call, mut messages)) = worker.next().await? {
             let failure = worker.bounded(handler(messages.remove(0))).await;
             worker.settle(&call, failure)?;
@@ -268,7 +290,7 @@ impl Client {
         consumer: &Consumer<E>,
         mut handler: impl AsyncFnMut(Vec<Message<E>>) -> Result<(), X>,
     ) -> Result<(), Error> {
-        let worker = consumer.join(self, true).await?;
+        let mut worker = consumer.join(self, true).await?;
         while let Some((call, messages)) = worker.next().await? {
             let failure = worker.bounded(handler(messages)).await;
             worker.settle(&call, failure)?;
@@ -284,7 +306,7 @@ impl blocking::Client {
         consumer: &Consumer<E>,
         mut handler: impl FnMut(Message<E>) -> Result<(), X>,
     ) -> Result<(), Error> {
-        let worker = block_on(consumer.join(&self.inner, false))?;
+        let mut worker = block_on(consumer.join(&self.inner, false))?;
         worker.run_blocking(&self.inner, |mut messages| handler(messages.remove(0)))
     }
 

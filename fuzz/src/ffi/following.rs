@@ -222,6 +222,13 @@ impl World {
                 None => kmb_subscription_settle(open, name, len, detail),
             }
         });
+        if input.flag() {
+            let mut index = Slot::<usize>::new(input);
+            let error = self.called(|detail| unsafe {
+                kmb_subscription_next_in_page(open, index.pointer(), detail)
+            });
+            index.take(error);
+        }
         let ticket = delivery.take(error).map_or(input.number(), |delivery| delivery.ticket);
         self.either::<()>(
             submit,

@@ -10,6 +10,7 @@ import pickle
 import random
 import sys
 import sysconfig
+import threading
 from array import array
 from dataclasses import dataclass
 from typing import Any, Callable
@@ -34,6 +35,7 @@ from kimberlite._cells import describe_result
 from kimberlite._columns import build_events, split
 from kimberlite._command_step import command_step
 from kimberlite._completions import completion_free, queue_poll
+from kimberlite._following import next_in_page, settle_handled
 from kimberlite._pages import decode_page
 from kimberlite._reads import stream_read
 from kimberlite._rows import build_rows
@@ -227,6 +229,28 @@ def test_ordinary_input_stays_in_native_code(client: Client, stream: StreamId) -
         sys.setprofile(None)
     assert called >= set(NATIVE)
     assert not called & {in_python(function).__code__ for function in NATIVE}
+
+
+def test_a_worker_stays_in_native_code(client: Client, stream: StreamId) -> None:
+    """A backlog needs few pages, and errors come from the Python implementations."""
+    client.append(stream, [b"event"] * 1000)
+    stop, called = threading.Event(), list[object]()
+
+    def handle(event: Event) -> None:
+        if event.offset == 999:
+            stop.set()
+
+    sys.setprofile(lambda frame, event, c: called.append(c if event == "c_call" else frame.f_code))
+    try:
+        client.consume("g", handle, stop=stop)
+    finally:
+        sys.setprofile(None)
+    assert called.count(settle_handled) == 1000
+    assert 0 < called.count(decode_page) < 50
+    for function in next_in_page, settle_handled:
+        assert in_python(function).__code__ not in called
+        with pytest.raises(KimberliteError, match="subscription"):
+            function(0)
 
 
 def test_references_are_balanced(client: Client, stream: StreamId) -> None:

@@ -106,6 +106,46 @@ def test_failures_are_parked_with_their_type(client: Client, stream: StreamId) -
     assert parked == [(1, "StopIteration"), (3, "EventDecodeError")]
 
 
+def test_a_backlog_skips_blocked_subjects_and_stops_exactly(
+    client: Client, stream: StreamId
+) -> None:
+    offsets = range(3, 900)
+    client.append(stream, [NewEvent(b"{}", subject=f"s/{offset % 3}") for offset in offsets])
+    stop, seen, failed = threading.Event(), list[int](), list[int]()
+
+    def handle(event: Event) -> None:
+        assert event.offset != 100
+        seen.append(event.offset)
+        if event.offset in (500, 899):
+            stop.set()
+
+    def report(_: Exception, event: Event) -> None:
+        failed.append(event.offset)
+
+    for last in 500, 899:
+        stop.clear()
+        client.consume("g", handle, on_error=report, partitions=1, max_attempts=1, stop=stop)
+        assert seen[-1] == last
+    assert failed == [100]
+    assert seen == [offset for offset in range(900) if offset < 100 or offset % 3 != 1]
+
+
+def test_a_backlog_ends_when_its_handler_closes_the_client(
+    client: Client, stream: StreamId
+) -> None:
+    client.append(stream, [b"{}"] * 100)
+    seen = list[int]()
+
+    def handle(event: Event) -> None:
+        seen.append(event.offset)
+        if event.offset == 50:
+            client.close()
+
+    with pytest.raises(ClosedError):
+        client.consume("g", handle)
+    assert seen == list(range(51))
+
+
 def generator(_: object) -> Iterator[None]:
     yield
 

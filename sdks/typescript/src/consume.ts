@@ -6,7 +6,7 @@ import { text, u64, wrongType } from './arguments.js';
 import type { Caller } from './caller.js';
 import { later, nowMs } from './clock.js';
 import type { ConsumedEvent, HandlerContext, TypedConsumeOptions } from './consume-options.js';
-import { errorOf } from './failures.js';
+import { checked, errorOf } from './failures.js';
 import { startPlaceOf, streamFilterOf } from './filters.js';
 import { WORKER_OPTIONS, packWorker } from './generated-worker-options.js';
 import { CancelledError, InvalidArgumentError, SystemEventType } from './generated.js';
@@ -19,13 +19,14 @@ import type { SubscriptionFeed } from './subscription-feed.js';
 import { openFeed } from './subscriptions.js';
 
 type Options = Partial<TypedConsumeOptions<unknown>>;
-/** The events of one page, which is settled as a whole. */
+/** The events of one call of the handler, which are settled as a whole. */
 type Events = readonly [ConsumedEvent, ...ConsumedEvent[]];
 type Handle = (events: Events, context: HandlerContext) => unknown;
 
 /** Only the native addon has these methods. */
 interface WorkerQueue extends NativeQueue {
   settle(worker: U64, outcome: number, errorType: string | undefined): Failure | null;
+  nextInPage(worker: U64): number | Failure;
   leave(worker: U64, tag: number): Started;
 }
 
@@ -54,11 +55,33 @@ function dispatcher(handler: unknown, options: Options, takesBatches: boolean): 
     if (codec === undefined) {
       return call(takesBatches ? [...events] : first, context);
     }
+    if (!takesBatches) {
+      const value = codec.decode(first);
+      return value === undefined ? undefined : call(value, first, context);
+    }
     const pairs = events
       .map((event) => [codec.decode(event), event] as const)
       .filter(([value]) => value !== undefined);
-    return pairs[0] && (takesBatches ? call(pairs, context) : call(...pairs[0], context));
+    return pairs[0] && call(pairs, context);
   };
+}
+
+/**
+ * A context is expensive to create, so calls share one until its signal is read. That signal is
+ * never aborted, but sharing it would accumulate the handlers' listeners.
+ */
+function withoutDeadline(handle: Handle): (events: Events) => unknown {
+  let unread: HandlerContext | undefined;
+  const create = (): HandlerContext => {
+    const controller = new AbortController();
+    return {
+      get signal() {
+        unread = undefined;
+        return controller.signal;
+      },
+    };
+  };
+  return (events) => handle(events, (unread ??= create()));
 }
 
 /** Gives each call its own signal, so that a deadline cannot affect another call. */
@@ -68,8 +91,8 @@ async function withDeadline(handle: Handle, events: Events, timeoutMs: number): 
     deadline.abort(new DOMException('the handler has exceeded handlerTimeoutMs', 'TimeoutError'));
   };
   // A timer can fire up to 1 ms early, when the library would not yet report a HandlerTimeout.
-  const abortAtMs = timeoutMs > 0 ? nowMs() + timeoutMs + 1 : Infinity;
-  let needsTimer = timeoutMs > 0;
+  const abortAtMs = nowMs() + timeoutMs + 1;
+  let needsTimer = true;
   let cancel: (() => void) | undefined;
   const startTimer = (): void => {
     const leftMs = Math.ceil(abortAtMs - nowMs());
@@ -139,39 +162,64 @@ async function classify(
   return [signal instanceof ParkEvent ? HandlerOutcome.Park : HandlerOutcome.RetryLater, errorType];
 }
 
+/** Returns one event of a page, which can end inside a transaction. */
+function alone(page: Events, index: number): Events {
+  const event = page[index] as ConsumedEvent & { endsTransaction: boolean };
+  // The handler must not wait for the page's next event, which may go to another worker.
+  event.endsTransaction = true;
+  return [event];
+}
+
 async function work(
   feed: SubscriptionFeed<ConsumedEvent>,
   handle: Handle,
   { signal, onError, handlerTimeoutMs }: Options,
+  takesBatches: boolean,
 ): Promise<void> {
   const isStopped = (): boolean => signal?.aborted === true;
   const timeoutMs = Number(u64(handlerTimeoutMs ?? 0, 'handlerTimeoutMs'));
+  const call =
+    timeoutMs === 0
+      ? withoutDeadline(handle)
+      : (events: Events): unknown => withDeadline(handle, events, timeoutMs);
   const pages: Feed<Events> = {
     isReady: false,
     calls: feed.calls,
     take: () => feed.takeRest() as Events,
     whenReady: (consumer, take) => feed.whenReady(consumer, take),
   };
-  for await (const events of new FeedIterator(pages, signal)) {
+  for await (const page of new FeedIterator(pages, signal)) {
     if (isStopped()) {
       return;
     }
-    let outcome: HandlerOutcome = HandlerOutcome.Handled;
-    let errorType: string | undefined;
-    let result: unknown;
-    try {
-      result = await withDeadline(handle, events, timeoutMs);
-    } catch (error) {
+    let index = 0;
+    do {
+      const events = takesBatches ? page : alone(page, index);
+      let outcome: HandlerOutcome = HandlerOutcome.Handled;
+      let errorType: string | undefined;
+      let result: unknown;
+      try {
+        result = await call(events);
+      } catch (error) {
+        if (isStopped()) {
+          return;
+        }
+        [outcome, errorType] = await classify(error, events[0], onError);
+      }
+      rejectGenerator(result);
+      const failure = (queue as WorkerQueue).settle(feed.handle, outcome, errorType);
+      if (failure !== null) {
+        throw errorOf(failure);
+      }
+      // Other tasks run first, so that nothing delays an event that the library has delivered.
+      if (feed.mustYield) {
+        await feed.shareEventLoop();
+      }
       if (isStopped()) {
         return;
       }
-      [outcome, errorType] = await classify(error, events[0], onError);
-    }
-    rejectGenerator(result);
-    const failure = (queue as WorkerQueue).settle(feed.handle, outcome, errorType);
-    if (failure !== null) {
-      throw errorOf(failure);
-    }
+      index = checked((queue as WorkerQueue).nextInPage(feed.handle));
+    } while (index !== 0);
   }
 }
 
@@ -221,7 +269,7 @@ export async function consume(
     // A handler's errors are settled, so only a stop can leave an event unsettled. If the worker
     // has ended, the next call reports that.
     (queue as WorkerQueue).settle(feed.handle, HANDLER_STOPPED, undefined);
-    await work(feed, handle, options);
+    await work(feed, handle, options, takesBatches);
   } catch (error) {
     if (!(error instanceof CancelledError && options.signal?.aborted === true)) {
       // The first error is the cause, so a failure to leave must not replace it.

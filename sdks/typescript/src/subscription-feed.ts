@@ -107,7 +107,7 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
     timeoutMs = Infinity,
   ): Promise<R | undefined> {
     const deadlineMs = nowMs() + timeoutMs;
-    await this.#shareEventLoop();
+    await this.shareEventLoop();
     for (;;) {
       consumer.check();
       this.client.checkOpen();
@@ -137,9 +137,14 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
     }
   }
 
+  /** Whether the consumer has used up its turn on the event loop. */
+  get mustYield(): boolean {
+    return nowMs() >= this.#yieldAtMs;
+  }
+
   /** A backlog is consumed in microtasks, which would otherwise starve timers and sockets. */
-  async #shareEventLoop(): Promise<void> {
-    if (nowMs() >= this.#yieldAtMs) {
+  async shareEventLoop(): Promise<void> {
+    if (this.mustYield) {
       await new Promise<void>((resolve) => soon(resolve));
       this.#yieldAtMs = nowMs() + TURN_MS;
     }

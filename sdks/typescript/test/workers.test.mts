@@ -200,6 +200,42 @@ test('a failed batch is delivered one by one, without ignored events', async () 
   assert.deepEqual(await parkedIn(client), [[1, 'ParkEvent']]);
 });
 
+test('a backlog skips blocked subjects, and stops at the exact event', async () => {
+  await using client = await testClient();
+  const offsets = Array.from({ length: 900 }, (_, offset) => offset);
+  const events = offsets.map((offset) => ({ data: '{}', subject: `s/${offset % 3}` }));
+  await client.append(await client.createStream('s', DataClass.NonPHI), events);
+  const [seen, failed]: [number[], number[]] = [[], []];
+  for (const last of [500, 899]) {
+    const stop = new AbortController();
+    const handle = ({ offset, endsTransaction }: FollowedEvent): void => {
+      assert.ok(endsTransaction === true && offset !== 100);
+      seen.push(offset);
+      if (offset === last) stop.abort();
+    };
+    const onError = (_: unknown, event: FollowedEvent): number => failed.push(event.offset);
+    await client.consume('g', handle, { ...JOBS, onError, maxAttempts: 1, signal: stop.signal });
+    assert.equal(seen.at(-1), last);
+  }
+  assert.deepEqual(failed, [100]);
+  assert.deepEqual(
+    seen,
+    offsets.filter((offset) => offset < 100 || offset % 3 !== 1),
+  );
+});
+
+test('calls without a deadline do not share a signal', async () => {
+  await using client = await open();
+  const stop = new AbortController();
+  const signals = new Set<AbortSignal>();
+  const handle = ({ offset }: FollowedEvent, context: HandlerContext): void => {
+    if (offset > 0) signals.add({ ...context }.signal);
+    if (offset === 3) stop.abort();
+  };
+  await client.consume('g', handle, { signal: stop.signal });
+  assert.equal(signals.size, 3);
+});
+
 test('only consumeBatches takes batchSize', async () => {
   await using client = await open();
   await assert.rejects(client.consume('g', ignore, { batchSize: 1 }), { code: 'INVALID_ARGUMENT' });

@@ -254,6 +254,18 @@ impl Subscription {
         self.membership()?.settle(outcome, error_type)
     }
 
+    /// Delivers a worker's next event from its last page, which is much cheaper than a new page.
+    /// Call it after settling. It returns the event's index, and that event must be settled too.
+    /// After `None`, discard the page and take the next one.
+    ///
+    /// Once a worker calls this, its pages can have several events. Only the first is delivered
+    /// with the page; never handle another unless this returns its index. One thread at a time may
+    /// consume such a worker. With a `batch_size`, pages stay batches, and the result is `None`.
+    pub fn next_in_page(&self) -> Result<Option<usize>, Error> {
+        self.membership()?;
+        Ok(self.shared.next_in_page())
+    }
+
     /// Reports that the program is stopping a worker. Otherwise, an event that is unsettled when
     /// the worker leaves counts as a failed attempt, because its handler has panicked.
     pub fn report_stop(&self) -> Result<(), Error> {

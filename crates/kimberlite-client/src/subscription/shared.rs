@@ -58,6 +58,12 @@ pub(super) trait PageSource: Send + 'static {
     /// Notes that a consumer has taken its last page.
     fn mark_delivered(&mut self) {}
 
+    /// Delivers a later event of its last page, and returns that event's index.
+    #[cfg(not(target_family = "wasm"))]
+    fn next_in_page(&mut self) -> Option<usize> {
+        None
+    }
+
     /// Whether it has returned its last page.
     fn is_finished(&self) -> bool {
         false
@@ -210,6 +216,18 @@ impl<S: PageSource + ?Sized> SharedSubscription<S> {
 
     pub(super) fn poll(self: &Arc<Self>, buffered: bool) -> Result<Delivery, Error> {
         self.update(None, !buffered, |progress, lease_ms| progress.deliver(lease_ms, buffered))
+    }
+
+    /// `None` also if the subscription has ended, which the next poll reports.
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) fn next_in_page(&self) -> Option<usize> {
+        self.client_closed.check().ok()?;
+        let mut progress = self.progress();
+        // While a page waits to be taken, the source's last page is not the consumer's.
+        if progress.ended.is_some() || progress.next.is_some() {
+            return None;
+        }
+        progress.source.as_mut()?.next_in_page()
     }
 
     pub(super) fn state(self: &Arc<Self>) -> SubscriptionState {

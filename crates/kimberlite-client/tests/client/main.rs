@@ -33,4 +33,5 @@ mod waiting;
 #[cfg(unix)]
 mod worker_faults;
 mod worker_order;
+mod worker_pages;
 mod workers;

@@ -23,6 +23,7 @@ mod object;
 mod pages;
 mod rows;
 mod strings;
+mod workers;
 
 use std::ffi::{CStr, c_char};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -63,6 +64,8 @@ static BUILTINS: &[MethodDef] = builtins![
     pages::decode_page,
     rows::build_rows,
     rows::describe_result,
+    workers::next_in_page,
+    workers::settle_handled,
 ];
 
 #[inline(never)]

@@ -61,6 +61,30 @@ pub unsafe extern "C" fn kmb_subscription_settle_with(
     })
 }
 
+/// Delivers a worker's next event from its last page, without waiting. This is much cheaper than
+/// a new page. Call it after settling, and settle the event that it delivers too.
+///
+/// Once a worker calls this, its pages can have several events. Only the first is delivered with
+/// the page; never handle another unless this function returns its index. One thread at a time may
+/// consume such a worker. With a batch_size, pages stay batches, and the index is always 0.
+/// INVALID_ARGUMENT if the subscription is not a worker.
+///
+/// index_out: receives the event's index in the page, or 0 if the caller must discard the page and
+/// take the next one.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_subscription_next_in_page(
+    subscription: *mut KmbSubscription,
+    index_out: *mut usize,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let worker = get(subscription)?;
+        let index_out = OutParam::new("index_out", index_out)?;
+        index_out.write(worker.subscription.next_in_page()?.unwrap_or(0));
+        Ok(())
+    })
+}
+
 fn leave(call: Call<()>, worker: *mut KmbSubscription) -> Result<(), Error> {
     call.run(get(worker)?, async move |worker, options| worker.subscription.leave(&options).await)
 }

@@ -169,6 +169,32 @@ static void settle_with_outcomes(KmbClient *c) {
   OK(kmb_delete_reader(c, TEXT("group"), NULL, DETAIL));
 }
 
+/* A worker that asks for the next event of its page gets longer pages, and each event once. */
+static void next_in_page(KmbClient *c) {
+  append_some(c, stream_for(c, "paged"), 6);
+  KmbFilter filter = with_prefix("paged");
+  KmbSubscribeOptions o = {.size = sizeof o,
+                           .flags = KMB_SUBSCRIBE_ALL_STREAMS | KMB_SUBSCRIBE_WORKER,
+                           .filter = &filter,
+                           .name = "group",
+                           .name_len = 5};
+  KmbSubscription *w = NULL;
+  size_t index = 0;
+  OK(kmb_subscription_open(c, &o, NULL, &w, DETAIL));
+  NULLED("subscription", kmb_subscription_next_in_page(NULL, &index, DETAIL));
+  NULLED("index_out", kmb_subscription_next_in_page(w, NULL, DETAIL));
+  const size_t expected[] = {0, 1, 0, 1, 2, 3};
+  for (size_t offset = 0; offset < sizeof expected / sizeof *expected; offset++) {
+    CHECK(OK(kmb_subscription_next_in_page(w, &index, DETAIL)) && index == expected[offset]);
+    if (index == 0) expect_batch(w, offset, offset + 2);
+    OK(kmb_subscription_settle(w, NULL, 0, DETAIL));
+  }
+  OK(kmb_subscription_leave(w, NULL, DETAIL));
+  OK(kmb_subscription_close(w, DETAIL));
+  EXPECT(KMB_ERR_CLOSED, kmb_subscription_next_in_page(w, &index, DETAIL));
+  OK(kmb_delete_reader(c, TEXT("group"), NULL, DETAIL));
+}
+
 void test_consumers(const Backend *backend) {
   const uint8_t data_class = KMB_DATA_CLASS_NON_PHI;
   KmbClient *c = client_for(backend);
@@ -187,6 +213,7 @@ void test_consumers(const Backend *backend) {
   cancel_commit_and_close(c, q, s);
   settle_and_leave(c, q);
   settle_with_outcomes(c);
+  next_in_page(c);
   OK(kmb_client_close(c, CLOSE_TIMEOUT_MS, DETAIL));
   OK(kmb_queue_close(q, DETAIL));
 }

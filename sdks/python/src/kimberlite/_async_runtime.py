@@ -108,15 +108,12 @@ class AsyncCallbacks:
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._ended: asyncio.Future[None] = self._loop.create_future()
+        self.is_cancelled: Callable[[], bool] = self._ended.cancelled
+        """Returns whether the worker's own task was cancelled."""
         self._is_overdue = False
         # The deadline of the running handler. One task watches those of successive calls.
         self._deadline_s: float | None = None
         self._watcher: asyncio.Task[None] | None = None
-
-    @property
-    def is_cancelled(self) -> bool:
-        """Whether the worker's own task was cancelled."""
-        return self._ended.cancelled()
 
     async def supervise(self, work: Callable[[], Awaitable[None]]) -> None:
         """Runs the worker's loop, and waits for its end even after a cancellation."""
@@ -148,7 +145,7 @@ class AsyncCallbacks:
             raise fatal
 
     async def complete(
-        self, timeout_ms: int, function: Callable[..., Any], *arguments: object
+        self, timeout_ms: int, function: Callable[[Any], Any], argument: object
     ) -> Exception | None:
         """Runs a function of the user to its end; returns its exception or signal, if any."""
         if timeout_ms:
@@ -156,8 +153,11 @@ class AsyncCallbacks:
             if self._watcher is None or self._watcher.done():
                 self._watcher = self._loop.create_task(self._watch())
         try:
-            if hasattr(result := function(*arguments), "__await__"):
+            result = function(argument)
+            if result is not None and hasattr(result, "__await__"):
                 result = await result
+            if result is None:
+                return None
             # A coroutine may return its last call without awaiting it.
             while isinstance(result, CoroutineType) or asyncio.isfuture(result):
                 result = await cast("Awaitable[Any]", result)

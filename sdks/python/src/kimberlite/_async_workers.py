@@ -12,7 +12,7 @@ from kimberlite._async_subscriptions import AsyncSubscription, OnState
 from kimberlite._callback_results import HandlerSignal, outcome_of
 from kimberlite._error_base import KimberliteError
 from kimberlite._filters import Classes, Prefix, Texts, packed_filter, with_old_types
-from kimberlite._generated import HandlerOutcome, InvalidArgumentError, SystemEventType
+from kimberlite._generated import InvalidArgumentError, SystemEventType
 from kimberlite._generated_abi import DEFAULT_BATCH_SIZE
 
 if TYPE_CHECKING:
@@ -46,28 +46,42 @@ class _Worker(AsyncSubscription):
     async def run(
         self,
         callbacks: AsyncCallbacks,
-        handle: Callable[[list[SourcedEvent]], object],
+        handle: Callable[[Any], object],
+        takes_batches: bool,
         handler_timeout_ms: int,
         on_error: Callable[[Exception, SourcedEvent], object] | None,
         stop: _Stop | None,
     ) -> None:
-        def stopped() -> bool:
-            return callbacks.is_cancelled or (stop is not None and stop.is_set())
-
-        while not stopped():
-            page = await self.next_page(None if stop is None else _STOP_CHECK_MS)
-            if page is None or stopped():
-                continue
-            error = await callbacks.complete(handler_timeout_ms, handle, list(page))
+        # These run for each event, so they are looked up only once.
+        must_yield = self._queue.must_yield
+        is_cancelled = callbacks.is_cancelled
+        is_stopped = is_cancelled if stop is None else stop.is_set
+        events: list[Any] = []
+        while True:
+            # Other tasks run first, so that nothing delays an event that the library has delivered.
+            if must_yield():
+                await self._queue.checkpoint()
+            if is_cancelled() or is_stopped():
+                return
+            index = following.next_in_page(self._handle)
+            if index == 0:
+                page = await self.next_page(None if stop is None else _STOP_CHECK_MS)
+                if page is None or is_cancelled() or is_stopped():
+                    continue
+                events = list(page)
+            # A handler may empty its batch, so the event for on_error is taken first.
+            event = events[index]
+            given = events if takes_batches else event
+            error = await callbacks.complete(handler_timeout_ms, handle, given)
             if error is None:
-                following.settle(self._handle, HandlerOutcome.HANDLED)
+                following.settle_handled(self._handle)
                 continue
-            if stopped():
+            if is_cancelled() or is_stopped():
                 return
             verdict = None
             if on_error is not None:
-                verdict = await callbacks.complete(0, on_error, error, page[0])
-            if callbacks.is_cancelled:
+                verdict = await callbacks.complete(0, partial(on_error, error), event)
+            if is_cancelled():
                 return
             if not (verdict is None or isinstance(verdict, HandlerSignal)):
                 raise verdict
@@ -85,7 +99,8 @@ def _dispatcher(
     codec: EventCodec[Any] | None,
     on_removal: Callable[[RemovalNotice], object] | None,
     takes_batches: bool,
-) -> Callable[[list[SourcedEvent]], object]:
+) -> Callable[[Any], object]:
+    """Returns a function of one event, or with ``takes_batches``, of a list of events."""
     from kimberlite._annotations import signature
     from kimberlite.admin import parse_removal_notice
 
@@ -98,19 +113,35 @@ def _dispatcher(
     except TypeError:
         raise TypeError(f"handler must be a function of ({', '.join(arguments)})") from None
 
-    def handle(events: list[SourcedEvent]) -> object:
-        # A removal notice is alone in its page.
-        event = events[0]
-        if on_removal is not None and event.type == SystemEventType.REMOVAL:
-            return on_removal(parse_removal_notice(event.data.decode()))
-        if codec is None:
-            return handler(events if takes_batches else event)
-        pairs = [(value, one) for one in events if (value := codec.decode(one)) is not None]
-        if not pairs:
-            return None
-        return handler(pairs) if takes_batches else handler(*pairs[0])
+    handle = handler if codec is None else _decoding(handler, codec, takes_batches)
+    if on_removal is None:
+        return handle
+    removal = SystemEventType.REMOVAL
 
-    return handle
+    def handle_or_forget(given: Any) -> object:
+        # A removal notice is alone in its batch.
+        event = given[0] if takes_batches else given
+        if event.type == removal:
+            return on_removal(parse_removal_notice(event.data.decode()))
+        return handle(given)
+
+    return handle_or_forget
+
+
+def _decoding(
+    handler: Callable[..., object], codec: EventCodec[Any], takes_batches: bool
+) -> Callable[[Any], object]:
+    """Wraps a handler of decoded events, which never receives those that the codec ignores."""
+
+    def handle_event(event: SourcedEvent) -> object:
+        value = codec.decode(event)
+        return None if value is None else handler(value, event)
+
+    def handle_batch(events: list[SourcedEvent]) -> object:
+        pairs = [(value, one) for one in events if (value := codec.decode(one)) is not None]
+        return handler(pairs) if pairs else None
+
+    return handle_batch if takes_batches else handle_event
 
 
 class AsyncWorkerMethods:
@@ -287,7 +318,7 @@ class AsyncWorkerMethods:
             worker.report_stop()
             try:
                 await callbacks.supervise(
-                    partial(worker.run, callbacks, handle, limit_ms, on_error, stop)
+                    partial(worker.run, callbacks, handle, takes_batches, limit_ms, on_error, stop)
                 )
             except BaseException as error:
                 # A coroutine that is being destroyed cannot wait.

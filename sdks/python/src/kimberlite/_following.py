@@ -7,11 +7,12 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Callable, Literal, TypeVar
 
+from kimberlite._accelerator import accelerated
 from kimberlite._completions import Operation, adopted
 from kimberlite._error_base import KimberliteError
 from kimberlite._events import Event, Place
 from kimberlite._filters import Filter
-from kimberlite._generated import InvalidArgumentError
+from kimberlite._generated import HandlerOutcome, InvalidArgumentError
 from kimberlite._generated_abi import (
     FROM_NOW,
     HANDLER_STOPPED,
@@ -130,6 +131,21 @@ def settle(worker: int, outcome: int, error_type: str = "") -> None:
         worker, outcome, name, len(name), ctypes.byref(detail)
     )
     check(code, detail)
+
+
+@accelerated()
+def settle_handled(worker: int, /) -> None:
+    """Reports a success."""
+    settle(worker, HandlerOutcome.HANDLED)
+
+
+@accelerated()
+def next_in_page(worker: int, /) -> int:
+    """Returns the index of a worker's next event in its last page, or 0 if it needs a new page."""
+    index, detail = ctypes.c_size_t(), ctypes.c_void_p()
+    code = quick.kmb_subscription_next_in_page(worker, ctypes.byref(index), ctypes.byref(detail))
+    check(code, detail)
+    return index.value
 
 
 def report_stop(worker: int) -> None:

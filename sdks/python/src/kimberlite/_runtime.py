@@ -27,6 +27,8 @@ class Queue:
     step = staticmethod(step_here)
     finish = staticmethod(finish)
     fetcher = Fetcher
+    # Threads are preempted. Workers ask for each event, and this returns False without Python code.
+    must_yield = bool
 
     def checkpoint(self) -> None:
         """Does nothing, because threads are preempted."""
@@ -97,20 +99,23 @@ def iterate(
 class Callbacks:
     """Runs a worker's callbacks on the calling thread, where nothing can interrupt them."""
 
-    is_cancelled = False
+    is_cancelled = bool
+    """Returns False, without running Python code."""
 
     def supervise(self, work: Callable[[], None]) -> None:
         """Runs the worker's loop."""
         work()
 
     def complete(
-        self, _timeout_ms: int, function: Callable[..., object], *arguments: object
+        self, _timeout_ms: int, function: Callable[[Any], object], argument: object
     ) -> Exception | None:
         """Runs a function of the user to its end; returns its exception or signal, if any."""
         try:
-            result = function(*arguments)
+            result = function(argument)
         except BaseException as error:
             return failure_of(error)
+        if result is None:
+            return None
         if hasattr(result, "__await__"):
             if isinstance(result, CoroutineType):
                 result.close()

@@ -2,7 +2,10 @@
 
 use std::ptr::null;
 
-use kimberlite_ffi::{kmb_submit_subscription_leave, kmb_subscription_settle_with};
+use kimberlite_ffi::{
+    kmb_submit_subscription_leave, kmb_subscription_next_in_page, kmb_subscription_settle_with,
+};
+use napi::bindgen_prelude::Either;
 use napi_derive::napi;
 
 use crate::calls::{Queue, deadline, handle, start};
@@ -22,6 +25,17 @@ impl Queue {
             kmb_subscription_settle_with(handle(worker), outcome, text, length, detail)
         })
         .err()
+    }
+
+    /// The index of the next event in the last page, or 0 if the worker needs a new page.
+    #[napi]
+    pub fn next_in_page(&self, worker: U64) -> Either<u32, Failure> {
+        let mut index = 0_usize;
+        // SAFETY: handles are looked up and never followed, and the output is valid.
+        let result = call(|detail| unsafe {
+            kmb_subscription_next_in_page(handle(worker), &raw mut index, detail)
+        });
+        result.map_or_else(Either::B, |()| Either::A(index as u32))
     }
 
     /// Commits the settled events and releases the partitions.

@@ -96,11 +96,16 @@ impl Membership {
         lock(&self.state)
     }
 
-    /// Changes the schedule, and wakes the heartbeats if they are now due earlier.
+    /// [`Membership::update`] for a change that needs only the scheduler.
     pub(super) fn schedule<T>(&self, change: impl FnOnce(&mut Scheduler) -> T) -> T {
+        self.update(|state| change(&mut state.scheduler))
+    }
+
+    /// Changes the state, and wakes the heartbeats if they are now due earlier.
+    pub(super) fn update<T>(&self, change: impl FnOnce(&mut WorkerState) -> T) -> T {
         let mut state = self.state();
         let due_ms = state.scheduler.heartbeat_ms();
-        let result = change(&mut state.scheduler);
+        let result = change(&mut state);
         let is_earlier = state.scheduler.heartbeat_ms() < due_ms;
         drop(state);
         if is_earlier {
@@ -109,14 +114,10 @@ impl Membership {
         result
     }
 
-    fn wake_consumer(&self) {
-        let waker = self.state().waker.take();
-        waker.into_iter().for_each(Waker::wake);
-    }
-
     fn wake_all(&self) {
         self.changed.notify_waiters();
-        self.wake_consumer();
+        let consumer = self.state().waker.take();
+        consumer.into_iter().for_each(Waker::wake);
     }
 
     /// Waits until a time that depends on the state.
@@ -144,18 +145,25 @@ impl Membership {
         outcome: HandlerOutcome,
         error_type: &str,
     ) -> Result<(), Error> {
-        self.state().ended.clone().map_or(Ok(()), Err)?;
         let error_type = &*storable(error_type);
-        let settled = self.schedule(|scheduler| {
-            Some((scheduler.delivered()?, scheduler.settle(outcome, error_type, now_ms())))
-        });
-        let (Place { stream_id: stream, offset, .. }, attempts) =
-            settled.ok_or_else(|| Error::invalid("the worker has no unsettled event"))?;
+        let (event, attempts, consumer) = self.update(|state| {
+            if let Some(error) = &state.ended {
+                return Err(error.clone());
+            }
+            let Some(event) = state.scheduler.delivered() else {
+                return Err(Error::invalid("the worker has no unsettled event"));
+            };
+            let attempts = state.scheduler.settle(outcome, error_type, now_ms());
+            Ok((event, attempts, state.waker.take()))
+        })?;
         if outcome != HandlerOutcome::Handled {
+            let Place { stream_id: stream, offset, .. } = event;
             let group = &*self.group;
             tracing::warn!(group, stream, offset, attempts, error_type, "a handler failed");
         }
-        self.wake_consumer();
+        if let Some(consumer) = consumer {
+            consumer.wake();
+        }
         Ok(())
     }
 

@@ -6,6 +6,7 @@
 mod lookup;
 mod membership;
 mod partition_feed;
+mod preview;
 mod read_ahead;
 mod retry_policy;
 mod scheduler;

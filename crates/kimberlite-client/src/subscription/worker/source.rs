@@ -12,6 +12,7 @@ use kimberlite_wire::{Error, ErrorCode, HandlerOutcome, Place, SubscriptionState
 use super::lookup::{event_at, is_tombstone, lists, read_event};
 use super::membership::Membership;
 use super::partition_feed::PartitionFeed;
+use super::preview::Preview;
 use super::read_ahead::ReadAhead;
 use super::scheduler::{FeedPlan, Offer, Scheduler};
 use crate::backend::Backend;
@@ -46,6 +47,7 @@ pub(in crate::subscription) struct WorkerSource {
     pub(in crate::subscription) membership: Arc<Membership>,
     options: SubscribeOptions,
     feed: Option<Cursor>,
+    preview: Preview,
     /// The cursor of the scheduler's first search.
     notices: Option<Cursor>,
     /// Reads the subject of this queue, or else the event of a replay.
@@ -65,6 +67,7 @@ impl WorkerSource {
             membership: Arc::clone(&membership),
             options,
             feed: None,
+            preview: Preview::default(),
             notices: None,
             lookup: None,
             read_ahead: ReadAhead::default(),
@@ -246,12 +249,14 @@ impl WorkerSource {
         let Some(Cursor { receiver, page: current }) = &mut self.feed else { return Poll::Pending };
         if let Some((page, index)) = current {
             let rules = (count, self.options.removal_notices, now_ms);
-            let taken = self.membership.schedule(|scheduler| offer(scheduler, page, index, rules));
-            if *index < page.count() {
+            let end = page.count();
+            let taken =
+                self.membership.schedule(|scheduler| offer(scheduler, page, index, end, rules));
+            if *index < end {
                 return if taken.is_empty() {
                     Poll::Pending
                 } else {
-                    Poll::Ready(Ok(Some(page.select(&taken))))
+                    Poll::Ready(Ok(Some(self.preview.page_for(page, &taken))))
                 };
             }
         } else if let Poll::Ready(page) = receiver.poll_page(context) {
@@ -270,6 +275,8 @@ impl WorkerSource {
 
 impl PageSource for WorkerSource {
     fn poll_page(&mut self, context: &mut Context<'_>) -> Poll<Result<Page, Error>> {
+        // The steps below may replace the feed's page, which the preview's indexes refer to.
+        self.preview.events = None;
         let mut state = self.membership.state();
         state.ended.clone().map_or(Ok(()), Err)?;
         state.waker = Some(context.waker().clone());
@@ -299,6 +306,37 @@ impl PageSource for WorkerSource {
     fn mark_delivered(&mut self) {
         self.membership.state().scheduler.mark_delivered(now_ms());
     }
+
+    fn next_in_page(&mut self) -> Option<usize> {
+        if self.options.worker.batch_size != 0 {
+            return None;
+        }
+        self.preview.count_request();
+        let events = self.preview.events.take()?;
+        let (page, index) = self.feed.as_mut()?.page.as_mut()?;
+        debug_assert!(events.contains(index), "the cursor is at the last delivered event");
+        let has_notices = self.options.removal_notices;
+        let is_delivered = self.membership.update(|state| {
+            let now_ms = now_ms();
+            if state.ended.is_some() || !state.scheduler.may_continue_page(now_ms) {
+                return false;
+            }
+            // The last event is settled. If it has failed, a new feed reads it again.
+            *index += 1;
+            let rules = (state.partition_count, has_notices, now_ms);
+            if offer(&mut state.scheduler, page, index, events.end, rules).is_empty() {
+                return false;
+            }
+            state.scheduler.mark_delivered(now_ms);
+            true
+        });
+        if !is_delivered {
+            return None;
+        }
+        let index_in_preview = *index - events.start;
+        self.preview.events = Some(events);
+        Some(index_in_preview)
+    }
 }
 
 impl Drop for WorkerSource {
@@ -309,12 +347,13 @@ impl Drop for WorkerSource {
     }
 }
 
-/// Offers a page's events from `first` on, and returns the indexes of those that form a job.
+/// Offers a page's events from `first` to `end`, and returns the indexes of those that form a job.
 /// `first` stays at the job's first event, because the job may be withdrawn.
 fn offer(
     scheduler: &mut Scheduler,
     page: &Page,
     first: &mut usize,
+    end: usize,
     (partition_count, has_notices, now_ms): (u32, bool, u64),
 ) -> Vec<usize> {
     let mut taken = Vec::new();
@@ -322,7 +361,7 @@ fn offer(
     if !scheduler.has_current_feed() {
         return taken;
     }
-    for index in *first..page.count() {
+    for index in *first..end {
         let Some((attributes, event)) = page.attributes(index).zip(event_at(page, index)) else {
             break;
         };

@@ -129,6 +129,13 @@ impl Scheduler {
         if let Some(queue) = queue {
             return self.enqueue(item, queue, now_ms);
         }
+        if self.has_too_many_suspects() {
+            // A heartbeat that is under way may be enough.
+            if self.changes[1] == self.changes[2] {
+                self.heartbeat_ms = 0;
+            }
+            return Offer::Later;
+        }
         let max_items = if is_alone { 1 } else { self.policy.batch_size() };
         let offer = self.admit(JobKind::Events, item);
         offer.unwrap_or_else(|| self.start(JobKind::Events, event, vec![item], max_items))
@@ -205,6 +212,15 @@ impl Scheduler {
 
     fn is_suspect(&self, event: Place) -> bool {
         self.policy.has_limit() && self.suspects > 0 && event.position <= self.crash_position
+    }
+
+    /// Whether a crash in one more event would leave more suspects than the next owner announces.
+    /// A fast handler gets this far while a commit is being written.
+    fn has_too_many_suspects(&self) -> bool {
+        let unlogged = self.changes[0] - self.changes[2];
+        self.policy.has_limit()
+            && self.policy.batch_size() == 1
+            && unlogged >= u64::from(MAX_SUSPECTS)
     }
 
     /// `None` if the event may be delivered now. Otherwise, it is parked or announced.

@@ -188,6 +188,17 @@ impl Scheduler {
             && (self.search_retry.1..self.lease_ends_ms).contains(&now_ms)
     }
 
+    /// Whether the next job comes from the feed's current page, because nothing else is due: no
+    /// search, lookup, replay, retry or new partition.
+    pub(super) fn may_continue_page(&self, now_ms: u64) -> bool {
+        self.is_ready(now_ms)
+            && self.has_current_feed()
+            && self.searches.is_empty()
+            && self.queues.next_unknown(now_ms).is_none()
+            && self.queues.due(now_ms).next().is_none()
+            && !self.must_reopen(now_ms)
+    }
+
     /// When the plan or the state next changes without any input.
     pub(super) fn wake_ms(&self, now_ms: u64) -> u64 {
         let times = [self.reopen_ms(), self.lease_ends_ms, self.search_retry.1];

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use fastrand::Rng;
 use kimberlite_wire::constant::READER_LEASE_MS;
-use kimberlite_wire::{GroupHeartbeatRequest, GroupHeartbeatResponse, GroupState, HandlerOutcome};
+use kimberlite_wire::{
+    GroupHeartbeatRequest, GroupHeartbeatResponse, GroupState, HandlerOutcome, ParkedQueue,
+};
 
 use super::heartbeats::HeartbeatTags;
 use super::*;
@@ -249,6 +251,76 @@ fn an_expired_lease_withdraws_an_undelivered_event() {
     assert!(scheduler.offer_event(model.log[0].unwrap(), None, event_of(0), 1) == Offer::Taken);
     scheduler.mark_delivered(1);
     assert!(!scheduler.withdraw(READER_LEASE_MS + 1));
+}
+
+/// A worker that owns all partitions and has opened its feed, at the time 1.
+fn reading_model(max_attempts: u64) -> Model {
+    let mut model = Model { now_ms: 1, ..Model::new(1, max_attempts, 1) };
+    model.heartbeat();
+    model.heartbeat();
+    model.scheduler.plan_feed(1, false);
+    model
+}
+
+/// Offers an event of partition 0, and lets the handler succeed if the scheduler takes it.
+fn handle(scheduler: &mut Scheduler, index: usize) -> Offer {
+    let offer = scheduler.offer_event(0, None, event_of(index), 1);
+    scheduler.mark_delivered(1);
+    scheduler.settle(HandlerOutcome::Handled, "", 1);
+    offer
+}
+
+/// A page continues only within the lease, without a job, and while nothing else is due.
+#[test]
+fn other_work_interrupts_a_page() {
+    let interruptions: [fn(&mut Scheduler); 7] = [
+        |scheduler| scheduler.lease_ends_ms = 1,
+        |scheduler| scheduler.feed_partitions = 0,
+        |scheduler| scheduler.begin_extra_notice(event_of(1)),
+        |scheduler| {
+            let search = NoticeSearch { from: event_of(0), overdue: Vec::new(), notices_ns: 1 };
+            scheduler.searches.push_back(search);
+        },
+        |scheduler| {
+            scheduler.set_phase(1, Phase::Waiting { until_ms: 1 });
+            scheduler.caught_up();
+        },
+        |scheduler| {
+            let unknown = ParkedQueue { sample: event_of(0), ..ParkedQueue::default() };
+            scheduler.queues.apply(vec![unknown], &[], &[]);
+        },
+        |scheduler| {
+            let due = ParkedQueue { replay: 1, next: vec![event_of(0)], ..ParkedQueue::default() };
+            scheduler.queues.apply(vec![due], &[], &[]);
+        },
+    ];
+    for (number, interrupt) in interruptions.into_iter().enumerate() {
+        let mut scheduler = reading_model(0).scheduler;
+        assert_eq!(handle(&mut scheduler, 0), Offer::Taken);
+        assert!(scheduler.may_continue_page(1));
+        interrupt(&mut scheduler);
+        assert!(!scheduler.may_continue_page(1), "interruption {number}");
+    }
+}
+
+/// With max_attempts, a worker waits for its commit before it gets beyond the events that the next
+/// owner would suspect of a crash.
+#[test]
+fn a_fast_handler_waits_for_its_commit() {
+    let limit = jobs::MAX_SUSPECTS as usize;
+    for (max_attempts, expected) in [(0, Offer::Taken), (1, Offer::Later)] {
+        let mut scheduler = reading_model(max_attempts).scheduler;
+        for index in 0..limit {
+            assert_eq!(handle(&mut scheduler, index), Offer::Taken);
+        }
+        let mut request = GroupHeartbeatRequest::default();
+        let tags = scheduler.fill_heartbeat(&mut request, 1);
+        assert_eq!(handle(&mut scheduler, limit), expected);
+        let owned = request.commits.clone();
+        let response = GroupHeartbeatResponse { owned, ..Default::default() };
+        scheduler.apply_heartbeat((&request, &tags), (response, GroupState::default()), 1);
+        assert_eq!(handle(&mut scheduler, limit + 1), Offer::Taken);
+    }
 }
 
 /// A handler that outlasts the lease causes a search for its notice, which the server learns of.
