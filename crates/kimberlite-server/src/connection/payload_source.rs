@@ -15,6 +15,10 @@ use crate::net::disk_waits::{ReadTask, is_disk_slow};
 
 type Chunk = Option<Result<Bytes, Error>>;
 
+/// The most chunks that one task fetches. A read by subject can have several small ones, because
+/// the engine limits each by the size of the blocks that its events come from.
+const CHUNKS_PER_TASK: usize = 8;
+
 /// Passes a payload's wake-up on to its request, and notes it. The request is also woken when the
 /// task ends, and cannot otherwise tell the two apart.
 struct NotingWaker {
@@ -82,11 +86,11 @@ impl PayloadSource {
 }
 
 impl Fetched {
-    /// Fetches up to two chunks, so that a short response and its end can leave in one frame.
+    /// Fetches several chunks, so that a short response and its end can leave in one write.
     fn fetch(mut self, request: Waker, mut max_bytes: usize) -> Fetched {
         let noting = Arc::new(NotingWaker { was_woken: AtomicBool::new(false), request });
         let waker = Waker::from(noting.clone());
-        while self.chunks.len() < 2 && max_bytes > 0 {
+        while self.chunks.len() < CHUNKS_PER_TASK && max_bytes > 0 {
             let polled = self.payload.poll_chunk(&mut Context::from_waker(&waker), max_bytes);
             let Poll::Ready(chunk) = polled else {
                 return Fetched { pending: Some(noting), ..self };
@@ -108,4 +112,33 @@ pub(super) fn panic_error() -> Error {
         ErrorCode::Internal,
         "the request failed because of a server bug; the server's log has the details",
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Has this many chunks of 100 bytes.
+    struct SmallChunks(usize);
+
+    impl PayloadStream for SmallChunks {
+        fn poll_chunk(&mut self, _: &mut Context<'_>, _: usize) -> Poll<Chunk> {
+            if self.0 == 0 {
+                return Poll::Ready(None);
+            }
+            self.0 -= 1;
+            Poll::Ready(Some(Ok(Bytes::from_static(&[0; 100]))))
+        }
+    }
+
+    /// One task fetches a short response with its end, but stays within both of its limits.
+    #[test]
+    fn a_task_fetches_a_short_response() {
+        for (count, max_bytes, expected) in [(3, 4096, 4), (3, 200, 2), (99, 4096, CHUNKS_PER_TASK)]
+        {
+            let payload = Box::new(SmallChunks(count));
+            let empty = Fetched { payload, chunks: VecDeque::new(), pending: None };
+            assert_eq!(empty.fetch(Waker::noop().clone(), max_bytes).chunks.len(), expected);
+        }
+    }
 }
