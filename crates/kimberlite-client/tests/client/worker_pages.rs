@@ -140,9 +140,9 @@ fn a_replay_keeps_the_order() {
     let (client, _) = database(200);
     let mut consumer = Consumer::join(&client, group().partitions(1).max_attempts(1));
     assert_eq!(consumer.handle(Some("Failure")), Some(0));
-    consumer.expect((1..60).filter(|offset| offset % SUBJECTS != 0));
+    consumer.expect((1..60_u64).filter(|offset| !offset.is_multiple_of(SUBJECTS)));
     client.replay_parked(GROUP, &Default::default(), &NONE).unwrap();
-    let rest = Vec::from_iter((0..200).filter(|offset| *offset >= 60 || offset % SUBJECTS == 0));
+    let rest = Vec::from_iter((0..200_u64).filter(|at| *at >= 60 || at.is_multiple_of(SUBJECTS)));
     let handled = Vec::from_iter(rest.iter().map(|_| consumer.handle(None).unwrap()));
     for subject in 0..SUBJECTS {
         let of_subject =
