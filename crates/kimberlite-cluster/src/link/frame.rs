@@ -41,7 +41,7 @@ impl FrameReader {
     ) -> io::Result<Option<(u64, Bytes)>> {
         let missing = self.missing()?;
         if missing > 0 {
-            self.buffer.reserve(missing.clamp(MIN_READ_BYTES, MAX_READ_BYTES));
+            self.make_room(missing);
             if connection.read_buf(&mut self.buffer).await? == 0 {
                 return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the connection ended"));
             }
@@ -53,6 +53,16 @@ impl FrameReader {
         Ok(Some((id, self.buffer.split_to(length as usize).freeze())))
     }
 
+    /// An earlier frame that is still in use shares the buffer, and keeps it from being reclaimed.
+    /// The rest of the buffer is then used up first, or every reply would cost an allocation.
+    fn make_room(&mut self, missing: usize) {
+        let wanted = missing.clamp(MIN_READ_BYTES, MAX_READ_BYTES);
+        let room = self.buffer.capacity() - self.buffer.len();
+        if !self.buffer.try_reclaim(wanted) && room < missing {
+            self.buffer.reserve(wanted);
+        }
+    }
+
     /// How many bytes the next frame lacks, as far as is known.
     fn missing(&self) -> io::Result<usize> {
         let length = self.buffer.first_chunk().map_or(0, |bytes| u32::from_le_bytes(*bytes));
@@ -62,5 +72,38 @@ impl FrameReader {
             return Err(io::Error::new(io::ErrorKind::InvalidData, why));
         }
         Ok((HEADER_BYTES + length).saturating_sub(self.buffer.len()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Frames that arrive one by one and stay in use share buffers, and are intact at their ends.
+    #[tokio::test]
+    async fn frames_in_use_share_buffers() {
+        const FRAMES: u8 = 200;
+        const BODY_BYTES: usize = 200;
+        let mut frames = FrameReader::default();
+        let mut bodies: Vec<Bytes> = Vec::new();
+        for number in 0..FRAMES {
+            let sent = frame(number.into(), 0, |out| out.extend([number; BODY_BYTES]));
+            let mut connection = &sent[..];
+            let (id, body) = loop {
+                if let Some(received) = frames.next(&mut connection).await.unwrap() {
+                    break received;
+                }
+            };
+            assert_eq!((id, &body[..]), (u64::from(number), &sent[HEADER_BYTES..]));
+            bodies.push(body);
+        }
+        let frame_bytes = HEADER_BYTES + BODY_BYTES;
+        let mut buffers = 1;
+        for (body, next) in bodies.iter().zip(&bodies[1..]) {
+            if body.as_ptr().addr() + frame_bytes != next.as_ptr().addr() {
+                buffers += 1;
+            }
+        }
+        assert!(buffers <= (usize::from(FRAMES) * frame_bytes).div_ceil(MIN_READ_BYTES) + 1);
     }
 }

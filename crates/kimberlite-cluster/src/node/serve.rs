@@ -106,14 +106,19 @@ async fn answer_all(
                         pulses.start(period);
                         continue;
                     }
+                    (Ok(Request::Append(append, ..)), Some(node)) => {
+                        Either::Left(store_entries(node, append))
+                    }
                     (Ok(Request::Relay(write)), Some(node)) => {
-                        Either::Left(callers.handle(node, *write).map(|done| reply::encode(Ok(done))))
+                        let done = callers.handle(node, *write);
+                        Either::Right(done.map(|done| reply::encode(Ok(done))).boxed())
                     }
                     // Relayed writes that follow a refused one would overtake its repeat.
                     (Err(_), None) if matches!(Request::decode(&body), Ok((_, Request::Relay(_)))) => {
                         return Ok(());
                     }
-                    (request, _) => Either::Right(answer(answerer, request)),
+                    // Without the box, every message with entries would copy this large future.
+                    (request, _) => Either::Right(answer(answerer, request).boxed()),
                 };
                 pulses.writes += usize::from(is_write);
                 under_way.push(reply.map(move |body| (id, body, is_write)));
@@ -240,6 +245,16 @@ fn ended(why: impl std::fmt::Display) -> Error {
     Error::new(ErrorCode::ClusterUnavailable, format!("the member has stopped: {why}"))
 }
 
+/// Passes a leader's message to Raft, and returns the reply once its entries are durable.
+async fn store_entries(node: &Node, append: AppendEntriesRequest<RaftTypes>) -> Vec<u8> {
+    let describe = |response| AppendReply {
+        response,
+        applied: node.tail.lock().trust.last_applied(),
+        is_copying: node.file_copy.borrow().declines_entries(),
+    };
+    reply::encode(node.raft.append_entries(append).await.map(describe).map_err(ended))
+}
+
 async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8> {
     let (node, request) = match (answerer.node.get(), request) {
         (_, Err(error)) => return reply::encode::<bool>(Err(error)),
@@ -256,14 +271,6 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
     match request {
         Request::Describe => reply::encode(Ok(node.report())),
         Request::MeasureSpace => reply::encode(node.measured_report().await),
-        Request::Append(append, ..) => {
-            let describe = |response| AppendReply {
-                response,
-                applied: node.tail.lock().trust.last_applied(),
-                is_copying: node.file_copy.borrow().declines_entries(),
-            };
-            reply::encode(raft.append_entries(append).await.map(describe).map_err(ended))
-        }
         Request::Vote(vote) => reply::encode(raft.vote(vote).await.map(VoteReply).map_err(ended)),
         Request::PreVote(vote) => {
             reply::encode(raft.pre_vote(vote).await.map(VoteReply).map_err(ended))
@@ -299,7 +306,9 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
         Request::DescribeLog => reply::encode(Ok(recovery::log_report(node))),
         Request::AcceptLoss(by) => reply::encode(Ok(accept_loss::accept_here(node, by))),
         // Its connection has handled it already.
-        Request::Relay(_) | Request::Hello(_) => reply::encode::<bool>(Err(node.refusal())),
+        Request::Append(..) | Request::Relay(_) | Request::Hello(_) => {
+            reply::encode::<bool>(Err(node.refusal()))
+        }
     }
 }
 
