@@ -25,6 +25,11 @@ pub trait Environment: Debug + Send + Sync {
     /// Starts work that waits for the disk.
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>);
 
+    /// Starts a step of the log's writer, which waits for the disk. There is one at a time.
+    fn spawn_log_step(&self, work: Box<dyn FnOnce() + Send>) {
+        self.spawn_blocking(work);
+    }
+
     /// The format that the member announces. A simulation lowers it to test an upgrade.
     #[doc(hidden)]
     fn member_format(&self) -> u16 {
@@ -39,7 +44,21 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 ) -> Result<T, Error> {
     let (sender, receiver) = oneshot::channel();
     environment.spawn_blocking(Box::new(move || drop(sender.send(work()))));
-    receiver.await.map_err(|_| Error::new(ErrorCode::Panic, "the member's log task panicked"))
+    receiver.await.map_err(|_| panicked())
+}
+
+/// Like [`run_blocking`], for a step of the log's writer.
+pub(crate) async fn run_log_step<T: Send + 'static>(
+    environment: &dyn Environment,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Error> {
+    let (sender, receiver) = oneshot::channel();
+    environment.spawn_log_step(Box::new(move || drop(sender.send(work()))));
+    receiver.await.map_err(|_| panicked())
+}
+
+fn panicked() -> Error {
+    Error::new(ErrorCode::Panic, "the member's log task panicked")
 }
 
 /// Locks a mutex even after a panic, which stops the member anyway.

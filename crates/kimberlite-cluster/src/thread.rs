@@ -1,5 +1,6 @@
 //! A member on a thread of its own, with real links.
 
+use std::io;
 use std::net::TcpListener;
 use std::sync::{Arc, mpsc};
 
@@ -11,7 +12,7 @@ use crate::environment::lock;
 use crate::forming::Founding;
 use crate::member::Member;
 use crate::options::MemberOptions;
-use crate::tls::{LinkTls, SystemEnvironment};
+use crate::tls::{LinkTls, LogSteps, SystemEnvironment};
 
 /// The thread `kimberlite-member`, which ends and frees its port when this is dropped.
 /// [`Member::stop`] comes first.
@@ -52,7 +53,12 @@ impl MemberThread {
             tokio::net::TcpListener::from_std(listener)
         });
         let listener = Arc::new(listener.map_err(failed)?);
-        let environment = Arc::new(SystemEnvironment::new(Arc::downgrade(&listener), tls));
+        let log_steps = Arc::new(start_log_thread().map_err(failed)?);
+        let environment = Arc::new(SystemEnvironment::new(
+            Arc::downgrade(&listener),
+            Arc::downgrade(&log_steps),
+            tls,
+        ));
         let ((sender, started), (end, ended)) = (mpsc::sync_channel(1), oneshot::channel::<()>());
         let starting = Member::start_with(options, environment.clone(), founding);
         let thread = std::thread::Builder::new().name("kimberlite-member".to_string());
@@ -64,6 +70,7 @@ impl MemberThread {
             // A disk that hangs must not keep the server from ending.
             runtime.shutdown_background();
             drop(listener);
+            drop(log_steps);
         });
         let _running = Running(Some((end, thread.map_err(failed)?)));
         let panicked = |_| Error::new(ErrorCode::Panic, "starting the member panicked");
@@ -80,6 +87,20 @@ impl MemberThread {
     pub fn set_tls(&self, tls: LinkTls) {
         *lock(&self.environment.tls) = tls;
     }
+}
+
+/// Starts the thread `kimberlite-sync`, which ends after the result is dropped. Tokio's pool would
+/// rotate the writes among its threads, and wake each while holding a lock that the thread needs.
+fn start_log_thread() -> io::Result<LogSteps> {
+    let (log_steps, received): (LogSteps, _) = mpsc::channel();
+    let thread = std::thread::Builder::new().name("kimberlite-sync".to_string());
+    // Nobody joins it, because its disk may hang.
+    thread.spawn(move || {
+        for step in received {
+            step();
+        }
+    })?;
+    Ok(log_steps)
 }
 
 impl Drop for Running {

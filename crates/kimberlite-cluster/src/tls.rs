@@ -1,7 +1,7 @@
 //! The real network: TCP with TLS, in which both sides show a certificate of the cluster's CA.
 
 use std::io;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, Weak, mpsc};
 use std::time::Duration;
 
 use kimberlite_engine::BoxFuture;
@@ -92,18 +92,32 @@ fn server_name(address: &str) -> Result<ServerName<'static>, Error> {
     name.map_err(|e| Error::invalid(format!("the host of {address}: {e}")))
 }
 
+/// Passes work to the thread that writes the log.
+pub(crate) type LogSteps = mpsc::Sender<Box<dyn FnOnce() + Send>>;
+
 /// The network and the threads of the operating system.
 #[derive(Debug)]
 pub(crate) struct SystemEnvironment {
     pub tls: Mutex<LinkTls>,
     /// The member's thread owns it, so that the port is free once that has ended.
     listener: Weak<TcpListener>,
+    /// The member's thread owns it too, so that the log's thread ends with that one.
+    log_steps: Weak<LogSteps>,
     handshakes: tokio::sync::Mutex<JoinSet<io::Result<Box<dyn Connection>>>>,
 }
 
 impl SystemEnvironment {
-    pub(crate) fn new(listener: Weak<TcpListener>, tls: LinkTls) -> SystemEnvironment {
-        SystemEnvironment { tls: Mutex::new(tls), listener, handshakes: Default::default() }
+    pub(crate) fn new(
+        listener: Weak<TcpListener>,
+        log_steps: Weak<LogSteps>,
+        tls: LinkTls,
+    ) -> SystemEnvironment {
+        SystemEnvironment {
+            tls: Mutex::new(tls),
+            listener,
+            log_steps,
+            handshakes: Default::default(),
+        }
     }
 }
 
@@ -154,5 +168,12 @@ impl Environment for SystemEnvironment {
 
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
         tokio::task::spawn_blocking(work);
+    }
+
+    fn spawn_log_step(&self, work: Box<dyn FnOnce() + Send>) {
+        if let Some(log_steps) = self.log_steps.upgrade() {
+            // If the thread has panicked, the work is dropped, which fails the writer.
+            let _ = log_steps.send(work);
+        }
     }
 }

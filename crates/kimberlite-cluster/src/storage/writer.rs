@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::tail::Tail;
-use crate::environment::{Environment, run_blocking};
+use crate::environment::{Environment, run_log_step};
 use crate::types::{RaftTypes, entry_bytes};
 
 /// How often an idle log learns what is committed, and any log measures its space.
@@ -31,8 +31,8 @@ pub(crate) enum LogCommand {
 }
 
 pub(crate) struct LogWriterTask {
-    /// Lent to a blocking thread for every step.
-    log: Option<MemberLog>,
+    /// Lent to another thread for every step. The box keeps that from copying it.
+    log: Option<Box<MemberLog>>,
     tail: Arc<Tail>,
     engine: Engine,
     environment: Arc<dyn Environment>,
@@ -54,7 +54,7 @@ impl LogWriterTask {
     ) -> LogWriterTask {
         let (entries, callbacks) = (Vec::new(), Vec::new());
         LogWriterTask {
-            log: Some(log),
+            log: Some(Box::new(log)),
             tail,
             engine,
             environment,
@@ -77,7 +77,7 @@ impl LogWriterTask {
         self.tail.end(why);
         // If this fails, the next start repeats the recovery or detects the divergence again.
         let _ = self.save_integrity().await;
-        self.log
+        self.log.map(|log| *log)
     }
 
     async fn serve(
@@ -158,7 +158,7 @@ impl LogWriterTask {
 
     async fn maintain(&mut self) -> Result<(), Error> {
         self.tail.lock().writing_since = Some(Instant::now());
-        if let Some(sync) = self.log.as_mut().and_then(MemberLog::take_watermark_sync) {
+        if let Some(sync) = self.log.as_deref_mut().and_then(MemberLog::take_watermark_sync) {
             self.environment.spawn_blocking(sync);
         }
         self.save_integrity().await?;
@@ -221,7 +221,7 @@ impl LogWriterTask {
             let result = log.commit_upto(applied).and_then(|()| step(&mut log));
             (result, must_measure.then(|| log.measure_space()), log)
         };
-        let (result, space, log) = run_blocking(&*self.environment, work).await?;
+        let (result, space, log) = run_log_step(&*self.environment, work).await?;
         if let Some(space) = space {
             self.tail.lock().measured_space = (log.last_index(), space);
             waiters.into_iter().for_each(|waiter| _ = waiter.send(()));
