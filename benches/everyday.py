@@ -1,18 +1,16 @@
-"""The service of ``cargo xtask bench everyday`` in Python; with ``--postgres``, on psycopg.
+"""An event-sourced service in Python; with ``--postgres`` on psycopg, with ``--umadb`` on UmaDB.
 
-src/experiment/everyday/service.rs describes its input and output, and bare.rs the server of
-``--bare``. With ``--helper``, commands use an ``Aggregate`` and have request ids.
+src/experiment/everyday/service.rs describes its input and output. With ``--helper``, commands use
+an ``Aggregate`` and have request ids.
 """
 
 from __future__ import annotations
 
 import json
-import os
-import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from itertools import batched, islice
+from itertools import batched
 from uuid import uuid4
 
 import psycopg
@@ -20,13 +18,14 @@ import psycopg
 from kimberlite import Client, NewEvent, StreamId, SubjectCondition
 from kimberlite.typed import Aggregate, EventCodec, Snapshot, execute_all
 
+if "--umadb" in sys.argv:
+    import umadb
+
 MAX_CALLERS = 32
 PARTS = 8
-PAGE_ROWS = 10_000
 EVENT_TYPE = "deposited"
 TABLES = {"id": "accounts", "name": "accounts", "subject": "shared", "phi": "phi"}
 AUDIT = "WITH a AS (INSERT INTO audit(who, stream) VALUES ('admin', $1)) "
-SCAN = "SELECT * FROM accounts WHERE position > $1 ORDER BY position LIMIT $2"
 
 
 def body(aggregate: int, version: int) -> bytes:
@@ -41,25 +40,32 @@ class Kimberlite:
     def __init__(self, address: str, token: str) -> None:
         self.client = Client.connect(address.split(","), 1, auth_token=token)
         self.ids = {stream.name: stream.stream_id for stream in self.client.streams()}
+        self.kept: dict[int, tuple[list[int], int]] = {}
+
+    def source(self, kind: str, aggregate: int) -> tuple[StreamId | str, str | None]:
+        subject = f"account/{aggregate}" if kind in ("subject", "phi") else None
+        name = TABLES[kind] if subject else f"account-{aggregate}"
+        return name if kind == "name" else self.ids[name], subject
+
+    def load(self, stream: StreamId | str, subject: str | None) -> tuple[list[int], int]:
+        page = self.client.read(stream, subjects=subject or ...)
+        amounts = [json.loads(e.data)["amount"] for e in page if e.type == EVENT_TYPE]
+        return amounts, page.resume_offset
+
+    def keep(self, kind: str, aggregate: int) -> None:
+        self.kept[aggregate] = self.load(*self.source(kind, aggregate))
 
     def command(self, _caller: int, kind: str, aggregate: int) -> list[int]:
-        subject, by_subject = f"account/{aggregate}", kind in ("subject", "phi")
-        name = TABLES[kind] if by_subject else f"account-{aggregate}"
-        stream = name if kind == "name" else self.ids[name]
-        page = self.client.read(stream, subjects=subject if by_subject else ...)
-        amounts = [json.loads(e.data)["amount"] for e in page if e.type == EVENT_TYPE]
-        events = [NewEvent(body(aggregate, len(page)), type=EVENT_TYPE, subject=subject)]
-        if by_subject:
-            unchanged = SubjectCondition(subject, page.resume_offset)
-            self.client.append(stream, events, conditions=[unchanged])
+        stream, subject = self.source(kind, aggregate)
+        kept = self.kept.pop(aggregate, None)
+        amounts, offset = kept or self.load(stream, subject)
+        data = body(aggregate, len(amounts))
+        events = [NewEvent(data, type=EVENT_TYPE, subject=subject or f"account/{aggregate}")]
+        if subject:
+            self.client.append(stream, events, conditions=[SubjectCondition(subject, offset)])
         else:
-            self.client.append(stream, events, expected_offset=page.resume_offset)
+            self.client.append(stream, events, expected_offset=offset)
         return amounts
-
-    def catch_up(self, count: int) -> list[int]:
-        with self.client.follow(0, prefix="account-") as subscription:
-            events = islice(subscription, count)
-            return [json.loads(e.data)["amount"] for e in events if e.type == EVENT_TYPE]
 
 
 @dataclass
@@ -89,11 +95,6 @@ class Helper(Kimberlite):
     def __init__(self, address: str, token: str) -> None:
         super().__init__(address, token)
         self.snapshots: dict[int, Snapshot[list[int]]] = {}
-
-    def source(self, kind: str, aggregate: int) -> tuple[StreamId | str, str | None]:
-        subject = f"account/{aggregate}" if kind in ("subject", "phi") else None
-        name = TABLES[kind] if subject else f"account-{aggregate}"
-        return name if kind == "name" else self.ids[name], subject
 
     def keep(self, kind: str, aggregate: int) -> None:
         stream, subject = self.source(kind, aggregate)
@@ -160,64 +161,46 @@ class Postgres:
         self.cursors[caller].execute(insert, values)
         return amounts
 
-    def catch_up(self, count: int) -> list[int]:
-        amounts: list[int] = []
-        for start in range(0, count, PAGE_ROWS):
-            bounds = start, min(PAGE_ROWS, count - start)
-            rows = self.cursors[0].execute(SCAN, bounds, binary=True).fetchall()
-            amounts += [json.loads(row[4])["amount"] for row in rows if row[3] == EVENT_TYPE]
+
+class UmaDb:
+    """An aggregate is a tag, which is the counterpart of a subject."""
+
+    def __init__(self, url: str) -> None:
+        self.client = umadb.Client(url)
+        self.kept: dict[int, tuple[list[int], umadb.AppendCondition]] = {}
+
+    def load(self, aggregate: int) -> tuple[list[int], umadb.AppendCondition]:
+        query = umadb.Query([umadb.QueryItem(tags=[f"account/{aggregate}"])])
+        found, head = self.client.read(query).collect_with_head()
+        events = (item.event for item in found)
+        amounts = [json.loads(e.data)["amount"] for e in events if e.event_type == EVENT_TYPE]
+        return amounts, umadb.AppendCondition(query, head)
+
+    def keep(self, _kind: str, aggregate: int) -> None:
+        self.kept[aggregate] = self.load(aggregate)
+
+    def command(self, _caller: int, _kind: str, aggregate: int) -> list[int]:
+        kept = self.kept.pop(aggregate, None)
+        amounts, unchanged = kept or self.load(aggregate)
+        event = umadb.Event(EVENT_TYPE, body(aggregate, len(amounts)), [f"account/{aggregate}"])
+        self.client.append([event], unchanged)
         return amounts
 
 
-class Bare:
-    """Only socket calls and JSON. One thread sends the requests of all callers together."""
-
-    def __init__(self, address: str) -> None:
-        host, port = address.split(":")
-        self.socket = socket.create_connection((host, int(port)))
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        # Unlike makefile(), this reads without running Python code.
-        self.lines = os.fdopen(self.socket.fileno(), "rb", 256 * 1024, closefd=False)
-
-    def receive(self) -> list[int]:
-        return [json.loads(data)["amount"] for data in next(self.lines).split(b"\t")]
-
-    def commands(self, kind: bytes, aggregates: list[int]) -> list[int]:
-        self.socket.sendall(b"".join([b"read %b %d\n" % (kind, number) for number in aggregates]))
-        amounts: list[int] = []
-        appends = b""
-        for aggregate in aggregates:
-            loaded = self.receive()
-            amounts += loaded
-            appends += b"append %b %d %b\n" % (kind, aggregate, body(aggregate, len(loaded)))
-        self.socket.sendall(appends)
-        for _ in aggregates:
-            next(self.lines)
-        return amounts
-
-    def catch_up(self, count: int) -> list[int]:
-        self.socket.sendall(b"catch-up\n")
-        amounts: list[int] = []
-        while len(amounts) < count:
-            amounts += self.receive()
-        return amounts
+type Service = Kimberlite | Postgres | UmaDb
 
 
-def connect(address: str, token: str) -> Kimberlite | Postgres | Bare:
-    if "--bare" in sys.argv:
-        return Bare(address)
+def connect(address: str, token: str) -> Service:
+    if "--umadb" in sys.argv:
+        return UmaDb(address)
     if "--helper" in sys.argv:
         return Helper(address, token)
     return Postgres(address) if "--postgres" in sys.argv else Kimberlite(address, token)
 
 
-def respond(
-    service: Kimberlite | Postgres | Bare, pool: ThreadPoolExecutor, line: str
-) -> list[list[int]]:
+def respond(service: Service, pool: ThreadPoolExecutor, line: str) -> list[list[int]]:
     kind, *words = line.split()
-    if kind == "catch-up":
-        return [service.catch_up(int(words[0]))]
-    if kind == "keep" and isinstance(service, Helper | Postgres):
+    if kind == "keep":
         for word in words[2:]:
             service.keep(words[0], int(word))
         return []
@@ -225,9 +208,6 @@ def respond(
         groups = batched(map(int, words[2:]), PARTS, strict=True)
         return [service.command_on_all(words[0], group) for group in groups]
     callers, *aggregates = map(int, words)
-    if isinstance(service, Bare):
-        starts = range(0, len(aggregates), callers)
-        return [service.commands(kind.encode(), aggregates[at : at + callers]) for at in starts]
 
     def work(caller: int) -> list[int]:
         amounts: list[int] = []

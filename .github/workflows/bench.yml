@@ -1,5 +1,5 @@
-# Apart from the tests, because figures of shared machines are noisy: it fails only where one is above what
-# is promised at the very most. The log tells every figure and the load.
+# Separate from the tests, because timings on shared machines are noisy. It fails only if an SDK
+# exceeds a ceiling, and the log has every figure and the machine's load.
 name: bench
 
 on:

@@ -3,7 +3,7 @@
 // It starts each database in its own folder and on its own port, and stops it afterwards. It prints
 // a line per figure with peer, work and figure, separated by tabs.
 //
-//	peers -folder FOLDER [-peers postgres,nats,etcd] [-events N] [-seconds N] [-members N] [-event-store]
+//	peers -folder FOLDER [-peers postgres,nats,etcd] [-events N] [-seconds N] [-members N]
 //	peers -folder FOLDER -serve postgres
 //
 // With -serve it starts one database and reads lines of CLIENTS SECONDS from standard input. It answers
@@ -62,8 +62,6 @@ type settings struct {
 	events  int
 	seconds float64
 	members int
-	// eventStore chooses the work of measureEventStore.
-	eventStore bool
 }
 
 func freePorts(count int) ([]int, error) {
@@ -268,9 +266,6 @@ func runPeer(ctx context.Context, name string, s settings) error {
 		return err
 	}
 	defer p.stop()
-	if database, is := p.(*postgres); is && s.eventStore {
-		return measureEventStore(ctx, database, s)
-	}
 	return measure(ctx, peers[name].title, p, s)
 }
 
@@ -281,9 +276,8 @@ func main() {
 	seconds := flag.Float64("seconds", 3, "the seconds that each write measurement takes")
 	served := flag.String("serve", "", "the database to start, measured by lines of standard input")
 	members := flag.Int("members", 1, "the members of NATS JetStream and etcd; of several, only writes are measured")
-	eventStore := flag.Bool("event-store", false, "measures transactions and following on PostgreSQL instead")
 	flag.Parse()
-	s := settings{folder: *folder, events: *events, seconds: *seconds, members: *members, eventStore: *eventStore}
+	s := settings{folder: *folder, events: *events, seconds: *seconds, members: *members}
 	if *served != "" {
 		if err := serve(context.Background(), *served, s); err != nil {
 			fmt.Fprintf(os.Stderr, "error: %s: %v\n", *served, err)

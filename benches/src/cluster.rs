@@ -45,13 +45,9 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts three members whose links have this round trip; the first takes over `database`.
-    pub fn start(
-        context: &BenchContext,
-        round_trip: Duration,
-        database: Option<&Path>,
-    ) -> Result<Cluster, Failure> {
-        let setup = ClusterSetup { members: MEMBERS, round_trip, database, ..Default::default() };
+    /// Starts three members whose links have this round trip.
+    pub fn start(context: &BenchContext, round_trip: Duration) -> Result<Cluster, Failure> {
+        let setup = ClusterSetup { members: MEMBERS, round_trip, ..Default::default() };
         Cluster::start_with(context, setup)
     }
 
@@ -152,7 +148,7 @@ impl Cluster {
 }
 
 /// How many members vote; 0 if the cluster does not say.
-pub fn voters(client: &blocking::Client) -> usize {
+fn voters(client: &blocking::Client) -> usize {
     let status = client.cluster_status(&CallOptions::default());
     status.map_or(0, |status| status.members.iter().filter(|member| member.is_voter).count())
 }

@@ -65,15 +65,6 @@ pub fn short(figure: f64) -> String {
     }
 }
 
-/// Formats a size in bytes, in powers of two.
-pub fn bytes(size: f64) -> String {
-    match size {
-        s if s >= 1048576.0 => format!("{} MiB", s / 1048576.0),
-        s if s >= 1024.0 => format!("{} KiB", s / 1024.0),
-        s => format!("{s} B"),
-    }
-}
-
 /// Formats a count without superfluous digits: 1, 250, 2.5k, 100k.
 pub fn count(number: f64) -> String {
     match number.abs() {
@@ -117,12 +108,11 @@ mod tests {
         }
     }
 
-    /// The median does not depend on the order, and sizes and counts are short.
+    /// The median does not depend on the order, and counts are short.
     #[test]
-    fn finds_medians_and_formats_sizes() {
+    fn finds_medians_and_formats_counts() {
         assert_eq!(median([3.0, 1.0, 2.0]), 2.0);
         assert_eq!(median([]), 0.0);
-        assert_eq!(bytes(1536.0), "1.5 KiB");
         assert_eq!(count(2_500.0), "2.5k");
     }
 }

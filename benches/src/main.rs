@@ -4,7 +4,6 @@
 //! `cargo xtask bench` builds everything and runs this program for each experiment; see
 //! docs/BENCHMARKS.md.
 
-mod bare_cluster;
 mod cluster;
 mod context;
 mod coprocess;
@@ -14,7 +13,6 @@ mod delay;
 mod device;
 mod experiment;
 mod figures;
-mod open_loop;
 mod peers;
 mod plot;
 mod report;
@@ -74,16 +72,16 @@ struct Arguments {
     /// program on the same runtime that does not use the SDK.
     #[arg(long, value_names = ["NAME", "PROGRAM", "EMPTY", "LIBRARY_BYTES", "RUNTIME"])]
     sdk: Vec<String>,
-    /// A language's programs for `everyday`. The first one also takes `--bare` and `--helper`;
+    /// A language's programs for `aged` and `commands`. The first one also takes `--helper`;
     /// Rust's is `kimberlite-bench service`.
     #[arg(long, value_names = ["LANGUAGE", "KIMBERLITE", "POSTGRES"])]
     service: Vec<String>,
     /// The program that measures Python's typed layer for `commands`.
     #[arg(long)]
     typed_layer: Option<String>,
-    /// Turns the index's copies of events off in `aged`.
+    /// The command line that starts benches/features.
     #[arg(long)]
-    no_copies: bool,
+    features: Option<String>,
     /// How many days `years` simulates, instead of seven years.
     #[arg(long, value_parser = clap::value_parser!(u64).range(14..=36_500))]
     days: Option<u64>,
@@ -116,23 +114,13 @@ fn run() -> Result<(), Failure> {
     #[cfg(target_os = "linux")]
     match std::env::args_os().skip(1).collect::<Vec<_>>().join(std::ffi::OsStr::new(" ")).to_str() {
         Some("service") => return experiment::everyday::client::serve(),
-        Some("service --bare") => return experiment::everyday::bare::client(),
         Some("service --helper") => return experiment::everyday::client::serve_with_helper(),
-        Some("bare-server") => return experiment::everyday::bare::server(),
         _ => {}
     }
     let mut arguments = Arguments::parse();
     let experiment = arguments.experiment;
-    if matches!(
-        experiment,
-        Experiment::Compression
-            | Experiment::ErasureScaling
-            | Experiment::Join
-            | Experiment::Logs
-            | Experiment::Removal
-            | Experiment::Years
-    ) {
-        // `join` and `logs` write 20 GB or more, and the others repeat their own measurements.
+    if matches!(experiment, Experiment::Years | Experiment::Expiry) {
+        // A simulation repeats its measurements as its days pass.
         arguments.rounds = 1;
     }
     let context = BenchContext::new(arguments);

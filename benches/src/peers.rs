@@ -76,18 +76,6 @@ pub fn measure_clusters(
     Ok(())
 }
 
-/// Measures transactions and following on PostgreSQL once, beside ours of the same round.
-pub fn measure_event_store(context: &BenchContext, table: &mut Table) -> Result<(), Failure> {
-    let Some(program) = &context.arguments.peers else { return Ok(()) };
-    let events = context.amount("1000000", "50000");
-    for (peer, work, figure) in
-        figures(context, program, &["-peers", "postgres", "-event-store", "-events", events])?
-    {
-        add_comparison(table, "server", &peer, &work, figure);
-    }
-    Ok(())
-}
-
 /// Runs the program `peers`; returns the peer, the work and the figure of each line.
 fn figures(
     context: &BenchContext,

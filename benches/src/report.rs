@@ -21,6 +21,11 @@ impl Report {
         self.body += "\n\n";
     }
 
+    /// Ends the summary, which `--write` puts into docs/BENCHMARKS.md. The rest is only printed.
+    pub fn begin_details(&mut self) {
+        self.text("## Details");
+    }
+
     /// Adds a table of single figures, whose ceilings `finish` checks.
     pub fn table(&mut self, table: &Table) {
         self.exceeded.extend(table.exceeded());

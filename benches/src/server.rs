@@ -1,6 +1,6 @@
 //! Runs kimberlite-server as a process whose memory and startup can be measured.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -17,8 +17,6 @@ pub struct Server {
     child: Child,
     /// The address, as host:port.
     pub address: String,
-    /// The folder of the database.
-    pub data: PathBuf,
 }
 
 impl Server {
@@ -56,7 +54,7 @@ impl Server {
             .stdout(Stdio::null())
             .stderr(std::fs::File::create(&log)?);
         let child = command.spawn().map_err(|error| format!("{command:?}: {error}"))?;
-        let mut server = Server { child, address: String::new(), data };
+        let mut server = Server { child, address: String::new() };
         let started = Instant::now();
         while server.address.is_empty() {
             let text = std::fs::read_to_string(&port_file).unwrap_or_default();
@@ -97,13 +95,6 @@ impl Server {
     /// Other systems have no graceful way; dropping the server kills it.
     #[cfg(not(unix))]
     pub fn stop(self) -> Result<(), Failure> {
-        Ok(())
-    }
-
-    /// Kills it, like a crash.
-    pub fn kill(mut self) -> Result<(), Failure> {
-        self.child.kill()?;
-        self.child.wait()?;
         Ok(())
     }
 }

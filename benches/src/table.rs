@@ -59,6 +59,25 @@ impl Table {
         })
     }
 
+    /// The medians of the rows that are named "SYSTEM: WORKLOAD", with a column for each system.
+    pub fn grid(&self, systems: &[&str], workloads: &[&str]) -> String {
+        let mut text = format!("| workload | {} |\n", systems.join(" | "));
+        text += &"| --- ".repeat(systems.len() + 1);
+        text += "|\n";
+        for workload in workloads {
+            text += &format!("| {workload} |");
+            for system in systems {
+                let name = format!("{system}: {workload}");
+                text += &match self.0.iter().find(|row| row.name == name) {
+                    Some(row) => format!(" {} {} |", short(row.figures.median()), row.unit),
+                    None => " n/a |".to_owned(),
+                };
+            }
+            text += "\n";
+        }
+        text
+    }
+
     /// The table in Markdown.
     pub fn markdown(&self) -> String {
         let mut text = String::from("| workload | median | range |\n");
@@ -88,6 +107,16 @@ mod tests {
         }
         assert_eq!(table.exceeded().collect::<Vec<_>>(), ["wild: 2.00 ms, above 1.5 ms"]);
         assert!(table.markdown().contains("| calm | 2.00 ms | 1.00 to 9.00 |\n"));
+    }
+
+    /// A cell has its row's median, or says that the system was not measured.
+    #[test]
+    fn arranges_systems_in_columns() {
+        let mut table = Table::default();
+        [1.0, 9.0, 2.0].into_iter().for_each(|figure| table.add("ours: read", figure, "ms"));
+        let expected =
+            "| workload | ours | theirs |\n| --- | --- | --- |\n| read | 2.00 ms | n/a |\n";
+        assert_eq!(table.grid(&["ours", "theirs"], &["read"]), expected);
     }
 
     /// Rounds that agree, like a single round, have no range.

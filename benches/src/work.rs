@@ -35,20 +35,8 @@ pub fn append_rate(
     events: usize,
     total: usize,
 ) -> Result<f64, Error> {
-    batch_rate(client, stream, in_flight, &batch(events)?, total)
-}
-
-/// Appends a batch repeatedly with `in_flight` concurrent calls, about `total` events in all;
-/// returns events per second.
-pub fn batch_rate(
-    client: &blocking::Client,
-    stream: StreamId,
-    in_flight: usize,
-    batch: &EventBatch,
-    total: usize,
-) -> Result<f64, Error> {
-    let rounds = total / in_flight / batch.count() as usize;
-    append_while(client, stream, in_flight, batch, move |round| round < rounds)
+    let rounds = total / in_flight / events;
+    append_while(client, stream, in_flight, &batch(events)?, move |round| round < rounds)
 }
 
 /// Appends `events` at a time with `in_flight` concurrent calls for a while; returns events per
@@ -101,15 +89,6 @@ fn append_while(
 
 /// Reads the whole stream in pages of 10,000; returns events per second.
 pub fn read_rate(client: &blocking::Client, stream: StreamId) -> Result<f64, Error> {
-    read_rate_of(client, stream, EVENT_BYTES)
-}
-
-/// The same for events of `size` bytes.
-pub fn read_rate_of(
-    client: &blocking::Client,
-    stream: StreamId,
-    size: usize,
-) -> Result<f64, Error> {
     let start = Instant::now();
     let mut events = 0;
     let mut bytes = 0;
@@ -118,7 +97,7 @@ pub fn read_rate_of(
         events += page.count();
         bytes += page.data().len();
     }
-    assert_eq!(bytes, events * size, "every event has the same size");
+    assert_eq!(bytes, events * EVENT_BYTES, "every event has the same size");
     Ok(events as f64 / start.elapsed().as_secs_f64())
 }
 

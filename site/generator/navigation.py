@@ -25,7 +25,7 @@ def load(root: Path) -> Sections:
                     continue
                 taken.add(path)
                 heading = markdown.title(file.read_text("utf-8")) or file.stem
-                pages[path] = settings["titles"].get(path, heading.removeprefix("Benchmark: "))
+                pages[path] = settings["titles"].get(path, heading)
     return sections
 
 

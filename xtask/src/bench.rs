@@ -25,58 +25,26 @@ const LIMIT: Duration = Duration::from_secs(40 * 60);
 /// What can be measured, in the order in which it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Experiment {
-    /// An event-sourced service's commands and catch-up, versus PostgreSQL.
-    Everyday,
-    /// The same commands on 10 million events in over 1,000 segments, after a restart.
+    /// A read and an append on 11 million events in over 1,000 segments, versus PostgreSQL.
     Aged,
     /// Aggregates' `execute` and `execute_all` on an aged database, compared with their targets.
     Commands,
-    /// Device, server and embedded database at the usual pieces of work.
+    /// Queries, consumers and commands versus their peers, and each feature at two sizes.
+    Features,
+    /// Appends and bulk reads, on a server and embedded.
     Base,
-    /// Latencies against load, in an open loop.
-    Load,
-    /// Throughput against clients, 1 to 256.
-    Clients,
-    /// Latency and throughput against the size of an event, 16 bytes to 1 MiB.
-    Sizes,
-    /// What the number of streams costs, 1 to 100,000.
-    Streams,
-    /// Kinds of SQL statements.
-    Sql,
-    /// Joins on JSON fields versus SQLite, with up to 10 million events.
-    SqlJoins,
-    /// What a type, a subject and a time add to an event.
-    Attributes,
-    /// A migration's CPU time and memory, versus an import of the same file.
-    Migration,
-    /// The cost of encryption at rest and of key rotation.
-    Encryption,
-    /// The cost of erasable blocks and of compaction, and the space that expiry frees.
-    Removal,
-    /// An erasure and its reports after ten times the erasures, or among ten times the streams.
-    ErasureScaling,
-    /// Marking the survivors of an expiry among a million subjects.
-    ExpiryMarks,
-    /// The space that compression saves, and what reading compressed segments costs.
-    Compression,
-    /// Finding events by type, subject and JSON field among 10 million.
-    Index,
+    /// Three members, near each other and far apart.
+    Cluster,
     /// The installed SDK packages versus the Rust client.
     Sdks,
-    /// Transactions, and following many streams.
-    Follow,
-    /// Four workers of a group versus one.
-    Workers,
-    /// Server CPU per command over HTTP versus the native protocol.
-    Http,
-    /// Starts, memory and cold reads against the size of the log; writes 20 GB.
-    Logs,
-    /// Three members beside a single node and other clusters, near each other and far apart.
-    Cluster,
-    /// A member that joins a busy cluster with a log of 10 GB; writes 40 GB.
-    Join,
+    /// What the number of streams costs, 1 to 100,000.
+    Streams,
     /// Seven years of expiry, erasure and key rotation on a simulated clock.
     Years,
+    /// Daily expiry among a million subjects, of which a tenth are dormant.
+    Expiry,
+    /// A migration's CPU time and memory, versus an import of the same file.
+    Migration,
     /// All of them.
     All,
 }
@@ -92,18 +60,18 @@ impl Experiment {
 pub struct Options {
     /// What to measure; everything by default.
     experiments: Vec<Experiment>,
-    /// How many rounds to run; tables show their median. The default is 3, or 5 for `everyday`,
-    /// `aged` and `commands`.
+    /// How many rounds to run; tables show their median. The default is 5 for `aged`, `commands`
+    /// and `features`, 1 for `migration`, and otherwise 3.
     #[arg(long)]
     rounds: Option<NonZeroUsize>,
-    /// Writes the figures and plots of each experiment into docs/benchmarks, and those that
-    /// README.md and docs/BENCHMARKS.md quote into them.
+    /// Writes each experiment's summary into docs/BENCHMARKS.md, and renews the README's figures.
     #[arg(long)]
     write: bool,
     /// The folder to work in; choose it on the disk that you want to measure.
     #[arg(long)]
     folder: Option<PathBuf>,
-    /// Also measures PostgreSQL, NATS JetStream, etcd and SQLite, in the same rounds.
+    /// Adds PostgreSQL, NATS JetStream and etcd to `base` and `cluster`, and installs them if
+    /// they are missing.
     #[arg(long)]
     peers: bool,
     /// Does less of everything: to see that it works, not for figures to quote.
@@ -117,9 +85,9 @@ pub struct Options {
     /// the experiments.
     #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["write", "experiments", "check"])]
     baseline: Option<PathBuf>,
-    /// Limits `sdks`, `everyday` and `commands` to these SDKs, separated by commas. `--write` then
-    /// puts the figures of `sdks` in a separate table.
-    #[arg(long, value_delimiter = ',')]
+    /// Limits `sdks`, `commands` and `features` to these SDKs, separated by commas. `features`
+    /// always includes Python.
+    #[arg(long, value_delimiter = ',', conflicts_with = "write")]
     sdk: Vec<Sdk>,
     /// How many days `years` simulates. Its years and retention periods shrink in proportion.
     #[arg(long)]
@@ -127,10 +95,6 @@ pub struct Options {
     /// Multiplies the daily work of `years`, and the data of `aged` and `commands`.
     #[arg(long)]
     scale: Option<u64>,
-    /// Turns the index's copies of events off in `aged`, so that an earlier release's server from
-    /// --programs can open the database.
-    #[arg(long, conflicts_with = "write")]
-    no_copies: bool,
     /// The build profile. fast builds sooner; dev only tests the benchmarks.
     #[arg(long, default_value = "release", value_parser = ["release", "fast", "dev"])]
     profile: String,
@@ -150,12 +114,22 @@ impl Options {
         named.contains(&experiment) || named.contains(&Experiment::All)
     }
 
+    fn rounds(&self, experiment: &str) -> usize {
+        let default = match experiment {
+            "aged" | "commands" | "features" => 5,
+            "migration" => 1,
+            _ => 3,
+        };
+        self.rounds.map_or(default, NonZeroUsize::get)
+    }
+
     /// The SDKs that an experiment measures.
     fn sdks(&self, experiment: &str) -> Vec<Sdk> {
         let is_measured = |sdk: &Sdk| match experiment {
             "sdks" => *sdk == Sdk::Rust || or_all(&self.sdk).contains(sdk),
-            "everyday" | "commands" => {
-                programs::SERVICES.contains(sdk) && or_all(&self.sdk).contains(sdk)
+            "commands" => programs::SERVICES.contains(sdk) && or_all(&self.sdk).contains(sdk),
+            "features" => {
+                *sdk == Sdk::Python || *sdk == Sdk::Typescript && or_all(&self.sdk).contains(sdk)
             }
             "aged" => *sdk == Sdk::Rust,
             _ => false,
@@ -167,6 +141,10 @@ impl Options {
 /// Builds, measures and prints; with `--write` also writes the pages. An experiment that fails does
 /// not stop the others; the error at the end names it.
 pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
+    let can_use_peers = options.includes(Experiment::Base) || options.includes(Experiment::Cluster);
+    if options.write && can_use_peers && !options.peers {
+        return Err("the tables of base and cluster show other databases; add --peers".into());
+    }
     if options.programs.is_none() {
         build(root, options)?;
     }
@@ -179,10 +157,7 @@ pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
         return measure(root, options, "compare", &folder, None);
     }
     let mut failed = Vec::new();
-    let peers = options.peers.then(|| peers::build(root)).transpose().unwrap_or_else(|error| {
-        failed.push(format!("peers: {error}"));
-        None
-    });
+    let peers = (options.peers && can_use_peers).then(|| peers::build(root)).transpose()?;
     for experiment in
         Experiment::each().filter(|one| options.includes(*one)).map(|one| name_of(&one))
     {
@@ -214,7 +189,9 @@ fn build(root: &Path, options: &Options) -> Result<(), String> {
         false => cargo(root, words!("build --profile {profile} {packages...}")),
     };
     run(build.args(programs.iter().flat_map(|name| ["--bin", name])))?;
-    if options.baseline.is_some() || !options.includes(Experiment::Migration) {
+    let uses_cli =
+        options.includes(Experiment::Migration) || options.includes(Experiment::Features);
+    if options.baseline.is_some() || !uses_cli {
         return Ok(());
     }
     // Its own command keeps the CLI's features out of the other programs.
@@ -255,7 +232,8 @@ fn measure(
     let built = absolute(options.programs.as_ref().unwrap_or(&built))?;
     let out = folder.join("out");
     let sdks = options.sdks(experiment);
-    let is_everyday = ["everyday", "aged", "commands"].contains(&experiment);
+    let is_everyday = ["aged", "commands"].contains(&experiment);
+    let peers = peers.filter(|_| ["base", "cluster"].contains(&experiment));
     if is_everyday && sdks.is_empty() {
         return Err("--sdk must include rust, python or typescript".into());
     }
@@ -272,13 +250,12 @@ fn measure(
     let sizes: Vec<String> =
         sizes.filter(|_| ["years", "aged", "commands"].contains(&experiment)).collect();
     arguments.extend(sizes.iter().map(|flag| format!(" {flag}")));
-    let rounds = options.rounds.map_or(if is_everyday { 5 } else { 3 }, NonZeroUsize::get);
-    let (made_by, rounds) = (made_by(root, &arguments), rounds.to_string());
+    let made_by = made_by(root, &arguments);
+    let rounds = options.rounds(experiment).to_string();
     let mut bench = cmd!("{built}/kimberlite-bench {experiment} --folder {folder} --out {out}");
     bench.args(words!("--built {built} --made-by {made_by} --rounds {rounds}"));
     bench.args(options.quick.then_some("--quick")).args(options.check.then_some("--check"));
     bench.args(sizes);
-    bench.args(options.no_copies.then_some("--no-copies"));
     if let Some(program) = baseline {
         bench.arg("--baseline").arg(program);
     }
@@ -287,20 +264,14 @@ fn measure(
     }
     let packages = &packages(root, options, &sdks)?;
     let mut installer = Installer { root, packages, profile, built: &built, bench: &mut bench };
-    let add = if is_everyday { Installer::add_service } else { Installer::add };
-    for sdk in sdks {
-        add(&mut installer, sdk, &folder.join("installed"))?;
-    }
+    installer.add_all(experiment, &sdks, &folder.join("installed"))?;
     let limit = LIMIT.saturating_mul(options.scale.unwrap_or(1).try_into().unwrap_or(u32::MAX));
     let succeeded = lines(&mut bench, limit, |line| println!("{line}"))?;
     let text = files::read(&out.join(format!("{experiment}.md"))).unwrap_or_default();
     println!("\n{text}");
     // If only a part failed, there is a report, which says so.
     if options.write && !text.is_empty() {
-        match experiment == "sdks" && !options.sdk.is_empty() {
-            true => page::write_selected_sdks(root, &text)?,
-            false => page::write(root, &out, experiment, &text)?,
-        }
+        page::write(root, &out, experiment, &text)?;
     }
     if succeeded { Ok(()) } else { Err(format!("{} failed", shown(&bench))) }
 }

@@ -1,4 +1,4 @@
-//! The service of `cargo xtask bench everyday` in Rust on PostgreSQL.
+//! The service of `cargo xtask bench aged` and `commands` in Rust on PostgreSQL.
 
 #[path = "../../src/experiment/everyday/service.rs"]
 mod service;
@@ -14,15 +14,12 @@ use service::{EVENT_TYPE, Kind, MAX_CALLERS, Service, Totals, body};
 type Failure = Box<dyn std::error::Error>;
 
 const AUDIT: &str = "WITH a AS (INSERT INTO audit(who, stream) VALUES ('admin', $1))";
-const SCAN: &str = "SELECT * FROM accounts WHERE position > $1 ORDER BY position LIMIT $2";
-const PAGE_ROWS: usize = 10_000;
 
 /// One caller's connection.
 struct Connection {
     client: Client,
     /// The SELECT and the INSERT for each kind of command.
     statements: Vec<[Statement; 2]>,
-    scan: Statement,
 }
 
 impl Connection {
@@ -40,7 +37,7 @@ impl Connection {
                 format!("INSERT INTO {table} VALUES (DEFAULT, $1, $2, '{EVENT_TYPE}', $3)");
             statements.push([client.prepare(&select).await?, client.prepare(&insert).await?]);
         }
-        Ok(Connection { scan: client.prepare(SCAN).await?, client, statements })
+        Ok(Connection { client, statements })
     }
 }
 
@@ -98,18 +95,6 @@ impl Service for Postgres {
         let totals = self.load(0, kind, &format!("account/{aggregate}")).await?;
         self.kept.borrow_mut().insert(aggregate, totals);
         Ok(())
-    }
-
-    async fn catch_up(&self, events: usize) -> Result<Totals, Failure> {
-        let Connection { client, scan, .. } = &self.connections[0];
-        let mut totals = Totals::default();
-        for start in (0..events).step_by(PAGE_ROWS) {
-            let limit = PAGE_ROWS.min(events - start) as i64;
-            for row in client.query(scan, &[&(start as i64), &limit]).await? {
-                totals.add(row.try_get(3)?, row.try_get(4)?)?;
-            }
-        }
-        Ok(totals)
     }
 }
 

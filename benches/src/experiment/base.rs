@@ -3,7 +3,6 @@
 
 use kimberlite_client::{Config, Value, blocking};
 
-use super::grants;
 use crate::context::{BenchContext, config};
 use crate::device::{self, SyncedFile};
 use crate::peers::{self, add_comparison};
@@ -13,6 +12,16 @@ use crate::table::Table;
 use crate::{Failure, context, sqlite, work};
 
 const ONE: &str = "one append at a time";
+/// The columns and rows of the summary.
+const SYSTEMS: [&str; 6] = ["server", "PostgreSQL", "NATS JetStream", "etcd", "embedded", "SQLite"];
+const WORKLOADS: [&str; 6] = [
+    "one append at a time, p50",
+    "one append at a time, p99",
+    "64 appends in flight",
+    "16 batches of 1,000 in flight",
+    "sequential read",
+    "SQL over the last 10 % by time",
+];
 
 /// Measures everything once per round.
 pub fn run(context: &BenchContext) -> Result<Report, Failure> {
@@ -51,7 +60,8 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     }
     server.stop()?;
     let mut report = Report::default();
-    report.part("the comparison of grants", grants::measure(context, &mut table));
+    report.text(&table.grid(&SYSTEMS, &WORKLOADS));
+    report.begin_details();
     report.table(&table);
     Ok(report)
 }

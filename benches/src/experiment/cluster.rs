@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use kimberlite_client::{CallOptions, blocking};
 
-use crate::bare_cluster::BareCluster;
 use crate::cluster::Cluster;
 use crate::context::BenchContext;
 use crate::device::{self, SyncedFile};
@@ -17,11 +16,22 @@ const ONE: &str = "one append at a time";
 /// The name of the work, calls in flight, and events in each.
 const RATES: [(&str, usize, usize); 2] =
     [("64 appends in flight", 64, 1), ("16 batches of 1,000 in flight", 16, 1000)];
+/// The columns and rows of the summary.
+const SYSTEMS: [&str; 6] = [
+    "cluster",
+    "NATS JetStream",
+    "etcd",
+    "single node",
+    "members 1 ms apart",
+    "members 30 ms apart",
+];
+const WORKLOADS: [&str; 4] =
+    ["one append at a time, p50", "one append at a time, p99", RATES[0].0, RATES[1].0];
 
 /// Measures everything once per round.
 pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     let mut table = Table::default();
-    let (alone, cluster) = (context.server()?, Cluster::start(context, Duration::ZERO, None)?);
+    let (alone, cluster) = (context.server()?, Cluster::start(context, Duration::ZERO)?);
     let clients = [context.client(&alone)?, cluster.client()?];
     for _ in context.rounds() {
         measure_single(context, &mut table, &clients)?;
@@ -31,10 +41,6 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
             table.add(format!("single node: {name}"), single, "events/s");
             table.add(format!("cluster: {name}"), three, "events/s");
             table.add(format!("cluster versus single node: {name}"), three / single, "×");
-            let each = rate_of_three_nodes(context, in_flight, events)?;
-            table.add(format!("each of three single nodes: {name}"), each, "events/s");
-            let row = format!("cluster versus each of three single nodes: {name}");
-            table.add(row, three / each, "×");
         }
         if let Some(program) = &context.arguments.peers {
             peers::measure_clusters(context, &mut table, program)?;
@@ -46,6 +52,8 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         measure_far(context, &mut table, round_trip_ms)?;
     }
     let mut report = Report::default();
+    report.text(&table.grid(&SYSTEMS, &WORKLOADS));
+    report.begin_details();
     report.table(&table);
     Ok(report)
 }
@@ -58,28 +66,23 @@ fn measure_single(
     let trip = device::round_trip(5000)?.micros(50.0);
     let (mut file, one) = (SyncedFile::create(&context.path("device-4k"))?, work::batch(1)?);
     let (in_alone, in_cluster) = (work::stream(alone, "one")?, work::stream(cluster, "one")?);
-    let mut bare = BareCluster::start(&context.arguments.folder)?;
     let contenders = vec![
         Contender::calling(|| file.write_4k()),
-        Contender::calling(|| bare.append()),
         Contender::calling(|| work::append(alone, in_alone, &one)),
         Contender::calling(|| work::append(cluster, in_cluster, &one)),
         Contender::calling(|| cluster.read(in_cluster, 0, 1, 0, &CallOptions::default()).map(drop)),
     ];
     device::flush_disk();
     let measured = single::take_turns(contenders, context.amount(15, 2), 0.1)?;
-    let [device, bare, alone, cluster, read] = &measured[..] else {
+    let [device, alone, cluster, read] = &measured[..] else {
         return Err("a contender has no latencies".into());
     };
     let (sync, p50) = (device.micros(50.0), cluster.micros(50.0));
     table.add("device: TCP round trip, p50", trip, "µs");
     table.add("device: fdatasync of 4 KiB, p50", sync, "µs");
-    table.add(format!("three bare copies: {ONE}, p50"), bare.micros(50.0), "µs");
     table.add(format!("single node: {ONE}, p50"), alone.micros(50.0), "µs");
     table.add(format!("cluster: {ONE}, p50"), p50, "µs");
     table.add(format!("cluster: {ONE}, p99"), cluster.micros(99.0), "µs");
-    let ratio = p50 / bare.micros(50.0);
-    table.add(format!("cluster versus three bare copies: {ONE}, p50"), ratio, "×");
     table.add("cluster: one read at a time, p50", read.micros(50.0), "µs");
     Ok(())
 }
@@ -94,33 +97,13 @@ fn rate(
     Ok(work::append_for(client, work::stream(client, "many")?, in_flight, events, time)?)
 }
 
-/// The mean rate of three single nodes that share the machine, each with a client of its own.
-fn rate_of_three_nodes(
-    context: &BenchContext,
-    in_flight: usize,
-    events: usize,
-) -> Result<f64, Failure> {
-    let start = |number| context.server_in(&format!("beside-{number}"), true);
-    let servers = [start(0)?, start(1)?, start(2)?];
-    let clients = servers.iter().map(|server| context.client(server));
-    let clients = clients.collect::<Result<Vec<_>, _>>()?;
-    let sum = std::thread::scope(|scope| {
-        let run = |client| {
-            scope.spawn(move || rate(context, client, in_flight, events).map_err(|e| e.to_string()))
-        };
-        let running: Vec<_> = clients.iter().map(run).collect();
-        running.into_iter().map(|one| one.join().expect("appends")).sum::<Result<f64, _>>()
-    })?;
-    Ok(sum / 3.0)
-}
-
 /// The client stays beside the leader.
 fn measure_far(
     context: &BenchContext,
     table: &mut Table,
     round_trip_ms: u64,
 ) -> Result<(), Failure> {
-    let cluster = Cluster::start(context, Duration::from_millis(round_trip_ms), None)?;
+    let cluster = Cluster::start(context, Duration::from_millis(round_trip_ms))?;
     let (client, place) = (cluster.client()?, format!("members {round_trip_ms} ms apart"));
     let (stream, one) = (work::stream(&client, "one")?, work::batch(1)?);
     let mut file = SyncedFile::create(&context.path("device-4k"))?;

@@ -33,13 +33,8 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
          streams. Startup is the time until the first read succeeds after a clean shutdown.",
     ));
     report.text(&sweep.markdown());
-    let axis =
-        |label: &str, log| Axis { label: label.into(), log, format_value: count, ticks: vec![] };
-    let title = "Throughput by the number of streams";
-    let names = ["created", "appended", "read"];
-    report.plot("streams-rate", &sweep.plot(title, &names, axis("per second", false)));
     let title = "The server's resident memory, by the number of streams";
-    let axis = axis("MB", true);
+    let axis = Axis { label: "MB".into(), log: true, format_value: count, ticks: vec![] };
     report.plot("streams-memory", &sweep.plot(title, &["memory", "memory after startup"], axis));
     Ok(report)
 }

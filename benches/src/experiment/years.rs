@@ -25,13 +25,9 @@ const REPEATS: u64 = 3;
 const PATIENTS_PER_DAY: u64 = 5;
 
 /// The file, title and unit of each plot, and its lines.
-const PLOTS: [(&str, &str, &str, &[&str]); 6] = [
-    ("memory", "Resident memory after startup", "MB", &["memory"]),
+const PLOTS: [(&str, &str, &str, &[&str]); 2] = [
     ("disk", "Disk use", "MB", &["segments", "footers", "checkpoint"]),
     ("start", "Startup time", "ms", &["start", "start CPU"]),
-    ("erasure", "One erasure", "ms", &["erase", "erase CPU", "compacted", "compacted CPU"]),
-    ("join", "The time until a new member votes", "ms", &["join", "join CPU"]),
-    ("transfer", "The data that a new member receives", "MB", &["transferred"]),
 ];
 
 struct Simulation {

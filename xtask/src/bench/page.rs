@@ -1,57 +1,43 @@
-//! Puts an experiment's figures into `docs/benchmarks/<experiment>.md`, and copies the rows that
-//! the README and the summary quote.
+//! Puts an experiment's summary into docs/BENCHMARKS.md, and renews the rows that the README
+//! quotes.
 
 use std::path::Path;
 
 use crate::files;
 
-/// The folder of the pages with all figures and of their plots.
-const FOLDER: &str = "docs/benchmarks";
-/// The pages that repeat figures, between `<!-- quoted:EXPERIMENT -->` and `<!-- /quoted -->`.
-const QUOTING: [&str; 2] = [README, "docs/BENCHMARKS.md"];
+/// Has a region between `<!-- measured:EXPERIMENT -->` and `<!-- /measured -->` for each one.
+const PAGE: &str = "docs/BENCHMARKS.md";
+/// Repeats some rows, between `<!-- quoted:EXPERIMENT -->` and `<!-- /quoted -->`.
 const README: &str = "README.md";
-/// The start of the quoted line that names the hardware.
-const HARDWARE: &str = "Measured on ";
+/// The directory of the charts, next to the page.
+const CHARTS: &str = "benchmarks";
 
-/// Replaces the figures of the experiment everywhere and copies its plots. Nothing is written
-/// unless every page fits.
-pub fn write(root: &Path, out: &Path, experiment: &str, text: &str) -> Result<(), String> {
-    let read = |name: &str| files::read(&root.join(name));
-    let own = format!("{FOLDER}/{experiment}.md");
-    let measured = replace(&read(&own)?, "measured", experiment, |_| Ok(text.trim().to_owned()))
-        .map_err(|e| format!("{own}: {e}"))?;
-    let mut pages = vec![(own, measured)];
-    for name in QUOTING {
-        let page = read(name)?;
-        if page.contains(&mark("quoted", experiment)) {
-            let quoting = replace(&page, "quoted", experiment, |old| renew(name, old, text));
-            pages.push((name.to_owned(), quoting.map_err(|e| format!("{name}: {e}"))?));
-        }
+/// Replaces the experiment's figures in both pages, and copies its charts. The summary is the part
+/// of the report before its first heading. Nothing is written unless both pages accept it.
+pub fn write(root: &Path, out: &Path, experiment: &str, report: &str) -> Result<(), String> {
+    let summary = report.split_once("\n## ").map_or(report, |(summary, _)| summary).trim();
+    let charts = Vec::from_iter(charts_of(summary));
+    let mut linked = summary.to_owned();
+    for chart in &charts {
+        linked = linked.replace(&format!("]({chart})"), &format!("]({CHARTS}/{chart})"));
     }
-    for plot in plots_of(text) {
-        files::copy(&out.join(plot), &root.join(FOLDER).join(plot))?;
+    let page = files::read(&root.join(PAGE))?;
+    let page = replace(&page, "measured", experiment, |_| Ok(linked))
+        .map_err(|error| format!("{PAGE}: {error}"))?;
+    let readme = requote(&files::read(&root.join(README))?, experiment, summary)
+        .map_err(|error| format!("{README}: {error}"))?;
+
+    for chart in charts {
+        files::copy(&out.join(chart), &root.join("docs").join(CHARTS).join(chart))?;
     }
-    for (name, page) in pages {
-        files::write(&root.join(&name), &page)?;
-        println!("wrote the figures of {experiment} into {name}");
-    }
+    files::write(&root.join(PAGE), &page)?;
+    files::write(&root.join(README), &readme)?;
+    println!("wrote the figures of {experiment} into {PAGE}");
     Ok(())
 }
 
-/// Writes the summary of a run of `sdks` that `--sdk` limited into a region of its own, which names
-/// its commit and hardware. The complete tables keep the other SDKs' rows, and stay from one run.
-pub fn write_selected_sdks(root: &Path, text: &str) -> Result<(), String> {
-    let name = format!("{FOLDER}/sdks.md");
-    let summary = text.split_once("\n## ").map_or(text, |(summary, _)| summary).trim();
-    let page = files::read(&root.join(&name))?;
-    let page = replace(&page, "measured", "selected-sdks", |_| Ok(summary.to_owned()));
-    files::write(&root.join(&name), &page.map_err(|e| format!("{name}: {e}"))?)?;
-    println!("wrote the figures of the selected SDKs into {name}");
-    Ok(())
-}
-
-/// The files of the plots in the text: `![title](name.svg)`.
-fn plots_of(text: &str) -> impl Iterator<Item = &str> {
+/// The files of the charts in the text: `![title](name.svg)`.
+fn charts_of(text: &str) -> impl Iterator<Item = &str> {
     text.lines().filter_map(|line| line.strip_prefix("![")?.split_once("](")?.1.strip_suffix(')'))
 }
 
@@ -73,33 +59,25 @@ fn replace(
     Ok(format!("{head}{begin}\n{}\n\n{end}{tail}", body(old.trim())?))
 }
 
-/// Updates the hardware and the rows of a quoted region. A region that names no rows gets the run's
-/// first table. The commit and the load averages are left out.
-fn quote(old: &str, text: &str) -> Result<String, String> {
-    let hardware = || {
-        let hardware = hardware_of(text).ok_or("the run does not name its hardware")?;
-        Ok::<_, String>(format!("{HARDWARE}{hardware}."))
-    };
-    if !old.contains("<!-- ")
-        && let Some(table) = text.split("\n\n").find(|part| part.starts_with('|'))
-    {
-        return Ok(format!("{}\n\n{table}", hardware()?));
+/// Renews the hardware and the rows that the README quotes from this experiment, if any.
+fn requote(readme: &str, experiment: &str, summary: &str) -> Result<String, String> {
+    if !readme.contains(&mark("quoted", experiment)) {
+        return Ok(readme.to_owned());
     }
-    let renewed = old.lines().map(|line| {
-        if line.starts_with(HARDWARE) {
-            return hardware();
+    let hardware = hardware_of(summary).ok_or("the run does not name its hardware")?;
+    replace(readme, "quoted", experiment, |old| {
+        let mut quoted = format!("Measured on {hardware}.\n");
+        for name in old.lines().filter_map(first_cell) {
+            let row = summary.lines().find(|row| first_cell(row) == Some(name));
+            quoted += "\n";
+            quoted += row.ok_or_else(|| format!("this run has no row {name:?}"))?;
         }
-        quote_row(line, text)
-    });
-    Ok(renewed.collect::<Result<Vec<_>, _>>()?.join("\n"))
+        Ok(quoted)
+    })
 }
 
-/// Like [`quote`], but the README keeps its choice of workloads, which are the rows' first cells.
-fn renew(page: &str, old: &str, text: &str) -> Result<String, String> {
-    let workload = |row: &str| Some(row.strip_prefix('|')?.split_once('|')?.0.to_owned());
-    let chosen = Vec::from_iter(old.lines().filter_map(workload));
-    let is_kept = |row: &&str| page != README || workload(row).is_none_or(|w| chosen.contains(&w));
-    Ok(Vec::from_iter(quote(old, text)?.lines().filter(is_kept)).join("\n"))
+fn first_cell(row: &str) -> Option<&str> {
+    Some(row.strip_prefix('|')?.split_once('|')?.0.trim())
 }
 
 /// Parses the first line of a run: "COMMAND at COMMIT, DATE, HARDWARE. Medians of ...".
@@ -107,160 +85,73 @@ fn hardware_of(text: &str) -> Option<&str> {
     text.lines().next()?.rsplit_once(". ")?.0.splitn(3, ", ").nth(2)
 }
 
-/// Gives `| title <!-- LABEL --> |` the median and range of the measured row with that label.
-/// Other lines are unchanged.
-fn quote_row(line: &str, text: &str) -> Result<String, String> {
-    let Some((title, label)) =
-        line.split_once(" --> |").and_then(|(cell, _)| cell.split_once("<!-- "))
-    else {
-        return Ok(line.to_owned());
-    };
-    let start = format!("| {label} |");
-    let cells = text.lines().find_map(|row| row.strip_prefix(&start)).ok_or_else(|| {
-        format!(
-            "the page quotes {label:?}, which this run did not measure; other databases are \
-             measured with --peers"
-        )
-    })?;
-    let figures: String = cells.split_inclusive('|').take(2).collect();
-    Ok(format!("{title}<!-- {label} --> |{figures}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bench::Experiment;
+    use crate::process::name_of;
 
-    const TEXT: &str = "`run` at abc1234, today, 2 cores. Medians of 3 rounds; load average 1.\n\n\
-                        | a | 3 | 2 to 4 | 9 |\n| b | 4 | 3 to 5 | 9 |";
+    const HEAD: &str = "`run` at abc1234, today, 2 cores. Medians of 3 rounds; load average 1.";
+    const TABLE: &str = "| a | 3 |\n| b | 4 |";
 
-    /// Only the region of the name is replaced, and a page without it is an error.
-    #[test]
-    fn fills_one_region() {
-        let page = "a\n<!-- measured:x -->\nold\n<!-- /measured -->\nb\n<!-- measured:y -->\n\
-                    old\n<!-- /measured -->\n";
-        let fill = |name| replace(page, "measured", name, |_| Ok("new".into()));
-        let new = fill("y").unwrap();
-        assert!(new.contains("<!-- measured:x -->\nold\n<!-- /measured -->\nb\n"));
-        assert!(new.ends_with("<!-- measured:y -->\n\nnew\n\n<!-- /measured -->\n"));
-        assert!(fill("z").is_err());
+    /// A directory whose page has two regions, and whose README quotes one row of the second.
+    fn root_with_pages() -> tempfile::TempDir {
+        let root = tempfile::tempdir().unwrap();
+        let page = "<!-- measured:x -->\nold\n<!-- /measured -->\n\
+                    <!-- measured:y -->\nold\n<!-- /measured -->\n";
+        let readme = "<!-- quoted:y -->\nMeasured on 1 core.\n| b | 1 |\n<!-- /quoted -->\n";
+        files::create(&root.path().join("docs").join(CHARTS)).unwrap();
+        files::write(&root.path().join(PAGE), page).unwrap();
+        files::write(&root.path().join(README), readme).unwrap();
+        root
     }
 
-    /// Quoted rows and the hardware are renewed; other text stays.
+    /// The page gets the summary and its chart but no details, and the README only its own rows.
     #[test]
-    fn renews_quoted_rows() {
-        let old = "Words.\nMeasured on 1 core.\n| work |\n| B <!-- b --> | 1 | 0 to 2 |";
-        let new = quote(old, TEXT).unwrap();
-        let expected = "Words.\nMeasured on 2 cores.\n| work |\n| B <!-- b --> | 4 | 3 to 5 |";
-        assert_eq!(new, expected);
+    fn writes_the_summary() {
+        let folder = root_with_pages();
+        let root = folder.path();
+        files::write(&root.join("p.svg"), "chart").unwrap();
+        let report = format!("{HEAD}\n\n{TABLE}\n\n![p](p.svg)\n\n## Details\n\n| c | 5 |\n");
+        write(root, root, "y", &report).unwrap();
+
+        let page = format!(
+            "<!-- measured:x -->\nold\n<!-- /measured -->\n<!-- measured:y -->\n\n\
+             {HEAD}\n\n{TABLE}\n\n![p](benchmarks/p.svg)\n\n<!-- /measured -->\n"
+        );
+        assert_eq!(files::read(&root.join(PAGE)).unwrap(), page);
+        let readme = "<!-- quoted:y -->\n\nMeasured on 2 cores.\n\n| b | 4 |\n\n<!-- /quoted -->\n";
+        assert_eq!(files::read(&root.join(README)).unwrap(), readme);
+        assert!(root.join("docs/benchmarks/p.svg").is_file());
     }
 
-    /// Without named rows, the first table replaces the region.
+    /// A run without a region, or without a quoted row, changes neither page.
     #[test]
-    fn quotes_the_first_table() {
-        let new = quote("| old |", &format!("{TEXT}\n\n| second |")).unwrap();
-        assert_eq!(new, "Measured on 2 cores.\n\n| a | 3 | 2 to 4 | 9 |\n| b | 4 | 3 to 5 | 9 |");
+    fn writes_both_pages_or_none() {
+        let folder = root_with_pages();
+        let root = folder.path();
+        let read_pages = || [PAGE, README].map(|name| files::read(&root.join(name)).unwrap());
+        let before = read_pages();
+        write(root, root, "z", &format!("{HEAD}\n\n{TABLE}")).unwrap_err();
+        let error = write(root, root, "y", &format!("{HEAD}\n\n| a | 5 |")).unwrap_err();
+        assert!(error.contains("\"b\""), "{error}");
+        assert_eq!(read_pages(), before);
     }
 
-    /// The README keeps its own choice of workloads.
+    /// Each experiment has its region in the real page, and the README quotes those figures.
     #[test]
-    fn keeps_the_rows_of_the_readme() {
-        let new = renew(README, "| b | 1 |", TEXT).unwrap();
-        assert_eq!(new, "Measured on 2 cores.\n\n| b | 4 | 3 to 5 | 9 |");
-    }
-
-    /// A row that the run did not measure must not keep an old figure among new ones.
-    #[test]
-    fn refuses_rows_that_were_not_measured() {
-        assert!(quote("| C <!-- c --> | 1 |", TEXT).unwrap_err().contains("\"c\""));
-    }
-
-    /// Every plot that the text shows is copied.
-    #[test]
-    fn finds_plots() {
-        let text = "![a](a.svg)\n\n| x |\n\n![b](b.svg)";
-        assert_eq!(plots_of(text).collect::<Vec<_>>(), ["a.svg", "b.svg"]);
-    }
-
-    /// Figures reach the experiment's page and those that quote it; a run that lacks a quoted row
-    /// changes nothing.
-    #[test]
-    fn writes_every_page_or_none() {
-        let folder = tempfile::tempdir().unwrap();
-        let (root, out) = (folder.path(), folder.path().join("out"));
-        files::create(&root.join(FOLDER)).unwrap();
-        files::write(&out.join("p.svg"), "plot").unwrap();
-        let page = |name: &str| root.join(name);
-        let quoting = "<!-- quoted:load -->\n| B <!-- b --> | 1 |\n<!-- /quoted -->\n";
-        for name in QUOTING {
-            std::fs::write(page(name), quoting).unwrap();
-        }
-        let own = page("docs/benchmarks/load.md");
-        std::fs::write(&own, "<!-- measured:load -->\n<!-- /measured -->\n").unwrap();
-
-        write(root, &out, "load", &format!("{TEXT}\n\n![p](p.svg)")).unwrap();
-        let measured = std::fs::read_to_string(&own).unwrap();
-        assert!(measured.contains("| a | 3 |"));
-        let quoted = "<!-- quoted:load -->\n\n| B <!-- b --> | 4 | 3 to 5 |\n\n<!-- /quoted -->\n";
-        assert_eq!(QUOTING.map(|name| files::read(&page(name)).unwrap()), [quoted; 2]);
-        assert!(page("docs/benchmarks/p.svg").is_file());
-
-        write(root, &out, "load", "| a | 5 |").unwrap_err();
-        assert_eq!(std::fs::read_to_string(&own).unwrap(), measured);
-    }
-
-    /// A run of some SDKs adds its summary to the real page, and leaves the complete tables alone.
-    #[test]
-    fn selected_sdks_keep_the_complete_tables() {
-        let folder = tempfile::tempdir().unwrap();
-        let (root, name) = (folder.path(), "docs/benchmarks/sdks.md");
-        let old = files::read(&crate::root().join(name)).unwrap();
-        files::write(&root.join(name), &old).unwrap();
-        write_selected_sdks(root, &format!("{TEXT}\n\n## C\n\n| details |")).unwrap();
-        let new = files::read(&root.join(name)).unwrap();
-        let (before, after) = new.split_once(&mark("measured", "selected-sdks")).unwrap();
-        assert!(old.starts_with(before) && before.contains("| WebAssembly |"));
-        assert!(after.starts_with(&format!("\n{TEXT}\n\n<!-- /measured -->")));
-    }
-
-    /// Each experiment has its page, and every quoted row is one of its figures.
-    #[test]
-    fn pages_hold_the_figures_that_are_quoted() {
-        let root = crate::root();
-        for experiment in crate::bench::Experiment::each().map(|one| crate::process::name_of(&one))
-        {
-            let page = std::fs::read_to_string(root.join(format!("{FOLDER}/{experiment}.md")));
-            let page = page.unwrap();
-            let mut text = String::new();
+    fn the_page_holds_the_figures_that_are_quoted() {
+        let page = files::read(&crate::root().join(PAGE)).unwrap();
+        let readme = files::read(&crate::root().join(README)).unwrap();
+        for experiment in Experiment::each().map(|one| name_of(&one)) {
+            let mut summary = String::new();
             replace(&page, "measured", &experiment, |figures| {
-                text = figures.to_owned();
+                summary.push_str(figures);
                 Ok(String::new())
             })
             .unwrap();
-            for name in QUOTING {
-                let page = files::read(&root.join(name)).unwrap();
-                if page.contains(&mark("quoted", &experiment)) {
-                    let renewed =
-                        replace(&page, "quoted", &experiment, |old| renew(name, old, &text));
-                    assert!(renewed.unwrap() == page, "{name} misquotes {experiment}");
-                }
-            }
-        }
-    }
-
-    /// The real pages take a run of `aged`, whose table comes before their other figures.
-    #[test]
-    fn aged_leads_the_quoted_figures() {
-        let folder = tempfile::tempdir().unwrap();
-        let root = folder.path();
-        files::create(&root.join(FOLDER)).unwrap();
-        for name in QUOTING.into_iter().chain(["docs/benchmarks/aged.md"]) {
-            files::copy(&crate::root().join(name), &root.join(name)).unwrap();
-        }
-        write(root, root, "aged", &TEXT.replace("| a |", "| command |")).unwrap();
-        for name in QUOTING {
-            let page = files::read(&root.join(name)).unwrap();
-            let first = page.split_once("<!-- quoted:").unwrap().1;
-            assert!(first.starts_with("aged -->\n\nMeasured on 2 cores.\n\n| command"), "{name}");
+            let renewed = requote(&readme, &experiment, &summary).unwrap();
+            assert!(renewed == readme, "the README misquotes {experiment}");
         }
     }
 }

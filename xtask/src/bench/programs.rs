@@ -12,11 +12,13 @@ use crate::{csharp, files, java, native, typescript, wasm};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The SDKs that `everyday` and `commands` measure.
+/// The SDKs that `commands` measures.
 pub const SERVICES: [Sdk; 3] = [Sdk::Rust, Sdk::Python, Sdk::Typescript];
 /// PostgreSQL's drivers. Rust's is pinned in benches/postgres.
 const PSYCOPG: &str = "psycopg[binary]==3.3.11";
 const PG: &str = "pg@8.23.1";
+/// The peer of `features`, from its makers. The package has both the server and the client.
+const UMADB: &str = "umadb==0.7.8";
 /// The codec's baseline in `commands`.
 const PYDANTIC: &str = "pydantic==2.14.4";
 
@@ -58,8 +60,31 @@ pub struct Installer<'a> {
 }
 
 impl Installer<'_> {
-    /// Installs an SDK in a new directory under `folder`.
-    pub fn add(&mut self, sdk: Sdk, folder: &Path) -> Result<(), String> {
+    /// Installs what an experiment needs for these SDKs, in new directories under `folder`.
+    pub fn add_all(&mut self, experiment: &str, sdks: &[Sdk], folder: &Path) -> Result<(), String> {
+        match experiment {
+            "features" => self.add_features(sdks, folder),
+            "sdks" => sdks.iter().try_for_each(|sdk| self.add(*sdk, folder)),
+            _ => sdks.iter().try_for_each(|sdk| self.add_service(*sdk, folder)),
+        }
+    }
+
+    fn add_features(&mut self, sdks: &[Sdk], folder: &Path) -> Result<(), String> {
+        let root = self.root;
+        let project = self.new_project(Sdk::Python, folder)?;
+        let python = self.install_wheel(&project, &[PSYCOPG, UMADB])?;
+        let mut program = cmd!("{python} -B {root}/benches/features");
+        if sdks.contains(&Sdk::Typescript) {
+            let project = self.new_project(Sdk::Typescript, folder)?;
+            self.typescript(&project, &targets::here()?, None)?;
+            program.arg("--typescript").arg(project.join("features.mjs"));
+        }
+        self.bench.arg("--features").arg(line(program));
+        Ok(())
+    }
+
+    /// Installs an SDK and the programs of `sdks`.
+    fn add(&mut self, sdk: Sdk, folder: &Path) -> Result<(), String> {
         let (name, here, built) = (sdk.name(), targets::here()?, self.built);
         let project = self.new_project(sdk, folder)?;
         let Installed { program, empty, library, runtime } = match sdk {
@@ -85,7 +110,7 @@ impl Installer<'_> {
     }
 
     /// Installs one of the [`SERVICES`] and PostgreSQL's driver for its language.
-    pub fn add_service(&mut self, sdk: Sdk, folder: &Path) -> Result<(), String> {
+    fn add_service(&mut self, sdk: Sdk, folder: &Path) -> Result<(), String> {
         let (root, built, project) = (self.root, self.built, self.new_project(sdk, folder)?);
         let both = |program: Command| {
             let ours = line(program);
@@ -110,7 +135,7 @@ impl Installer<'_> {
                 self.typescript(&project, &targets::here()?, Some(PG))?;
                 ("TypeScript", both(cmd!("node {project}/everyday.mjs")))
             }
-            _ => return Err(format!("{} has no program for `everyday`", sdk.name())),
+            _ => return Err(format!("{} has no service", sdk.name())),
         };
         self.bench.args(["--service", language]).args(programs);
         Ok(())
@@ -246,7 +271,7 @@ impl Installer<'_> {
         library: &str,
     ) -> Result<Installed, String> {
         typescript::compile(self.root)?;
-        for name in ["sdk.mjs", "empty.mjs", "everyday.mjs"] {
+        for name in ["sdk.mjs", "empty.mjs", "everyday.mjs", "features.mjs"] {
             let compiled = self.root.join("sdks/typescript/build/benches").join(name);
             files::copy(&compiled, &project.join(name))?;
         }

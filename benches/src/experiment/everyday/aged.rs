@@ -4,22 +4,27 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use super::aged_database::{AgedDatabase, MEMORY_MIB, is_for};
+use super::EVENTS;
+use super::aged_database::{AgedDatabase, MEMORY_MIB};
 use super::dataset::load_one_table;
 use super::postgres::Postgres;
-use super::service::MAX_CALLERS;
+use super::service::{Kind, MAX_CALLERS};
 use super::side::Side;
-use super::tables::format_ratio;
+use super::targets::format_ratio;
 use super::turns::Turns;
-use super::workload::{EVENTS, WORKLOADS};
 use crate::Failure;
 use crate::context::{BenchContext, remove};
-use crate::experiment::logs::drop_cache;
 use crate::figures::{Figures, count, short};
 use crate::report::Report;
 use crate::table::Table;
 
 const SIDES: [&str; 3] = ["Kimberlite", "PostgreSQL", "PostgreSQL with a covering index"];
+const WORKLOADS: [(&str, Kind); 4] = [
+    ("stream by id", Kind::Id),
+    ("stream by name", Kind::Name),
+    ("by subject", Kind::Subject),
+    ("by subject, PHI", Kind::Phi),
+];
 /// The figures of [`Side::measure_with_reads`] that are shown, with their indexes.
 const COLUMNS: [(&str, usize); 4] =
     [("server CPU, µs", 2), ("time, µs", 0), ("file reads", 3), ("KB from the disk", 4)];
@@ -34,14 +39,18 @@ pub(super) enum PageCache {
 impl PageCache {
     /// Some systems evict idle pages even with free memory, so each measurement needs this.
     pub(super) fn prepare(self, directory: &Path) -> Result<(), Failure> {
-        if self == PageCache::Empty {
-            return drop_cache(directory);
-        }
         let mut buffer = vec![0; 1 << 20];
         for entry in std::fs::read_dir(directory)? {
             // Background work may have replaced the file.
             let Ok(mut file) = std::fs::File::open(entry?.path()) else { continue };
-            while file.read(&mut buffer)? > 0 {}
+            match self {
+                PageCache::Full => while file.read(&mut buffer)? > 0 {},
+                PageCache::Empty => {
+                    // Pages that are not on disk yet cannot be evicted.
+                    file.sync_all()?;
+                    rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+                }
+            }
         }
         Ok(())
     }
@@ -52,7 +61,7 @@ type Row = (String, [[Figures; 5]; SIDES.len()]);
 
 /// Compares commands with PostgreSQL's, and then measures storage and an erasure.
 pub fn run(context: &BenchContext) -> Result<Report, Failure> {
-    let (folder, has_copies) = (context.path("aged"), !context.arguments.no_copies);
+    let folder = context.path("aged");
     let aggregates = context.amount(550_000, 4_400) * context.arguments.scale as usize;
     remove(&folder)?;
     let mut database = AgedDatabase::new(context, folder.clone(), aggregates);
@@ -63,7 +72,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
             load_one_table(&peers[0], aggregates, "")?;
             load_one_table(&peers[1], aggregates, "INCLUDE (type, data)")
         });
-        database.load(has_copies)?;
+        database.load()?;
         Ok(tables.join().map_err(|_| "loading PostgreSQL panicked")??)
     })?;
     eprintln!("  loading took {} s", short(started.elapsed().as_secs_f64()));
@@ -95,13 +104,12 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         segments.count(),
         peers[0].sql("SHOW server_version")?
     ));
+    drop(peers);
+    let outcome = storage(context, &database).map(|table| report.text(&table));
+    report.part("the storage", outcome);
+    report.begin_details();
     report.text(&details(&rows));
     report.table(&table);
-    drop(peers);
-    if has_copies {
-        let outcome = storage(context, &database).map(|table| report.text(&table));
-        report.part("the storage", outcome);
-    }
     report.part("the cleanup", remove(&folder));
     Ok(report)
 }
@@ -112,10 +120,10 @@ fn compare(
     sides: &mut [(Side, PathBuf)],
     aggregates: usize,
 ) -> Result<Vec<Row>, Failure> {
-    let (mut turns, mut rows) = (Turns::new(0..aggregates).among(is_for), Vec::new());
+    let mut turns = Turns::new(aggregates);
+    let mut rows = Vec::new();
     for (cache, state) in [(PageCache::Full, "cached"), (PageCache::Empty, "cold")] {
-        for workload in &WORKLOADS {
-            let Some(kind) = workload.kind else { continue };
+        for (title, kind) in WORKLOADS {
             // All fill their own caches, and open their files.
             let warm_up = turns.commands(kind, MAX_CALLERS, context.amount(6400, 40));
             for (side, directory) in sides.iter_mut() {
@@ -125,7 +133,6 @@ fn compare(
             for (callers, commands) in
                 [(1, context.amount(500, 10)), (MAX_CALLERS, context.amount(1280, 40))]
             {
-                let title = workload.title.trim_start_matches("command, ");
                 let plural = if callers == 1 { "" } else { "s" };
                 let mut row: Row =
                     (format!("{title}, {state}, {callers} caller{plural}"), Default::default());
@@ -196,7 +203,7 @@ fn storage(context: &BenchContext, aged: &AgedDatabase) -> Result<String, Failur
         remove(&folder)?;
         let mut database = AgedDatabase::new(context, folder, aged.aggregates / share);
         (database.batch, database.event_bytes) = (batch, event_bytes);
-        database.load(true)?;
+        database.load()?;
         add(&database, what)?;
     }
     Ok(text)

@@ -10,12 +10,11 @@ use kimberlite_engine::{Engine, EngineOptions, KeyRing, Storage};
 use kimberlite_log::{ColdDisk, FsDisk};
 use kimberlite_wire::{DataClass, EraseRequest, EventBatch, NewEvent, Request, SetPolicyRequest};
 
+use super::EVENTS;
 use super::service::{EVENT_TYPE, Kind, body};
-use super::workload::EVENTS;
 use crate::Failure;
 use crate::context::BenchContext;
 use crate::cpu::{io_counter, wait_until_idle};
-use crate::experiment::logs::file_bytes;
 use crate::server::Server;
 use crate::session::{Session, TENANT};
 use crate::table::Table;
@@ -86,9 +85,9 @@ impl AgedDatabase {
     }
 
     /// Appends all events, and then compresses and encrypts the database.
-    pub fn load(&mut self, has_copies: bool) -> Result<(), Failure> {
+    pub fn load(&mut self) -> Result<(), Failure> {
         let mut session = self.open(Storage::Folder(self.data()))?;
-        session.engine.configure_index_copies(Some(has_copies))?;
+        session.engine.configure_index_copies(Some(true))?;
         session.connect()?;
         let names = (0..self.aggregates).step_by(GROUP).map(|number| format!("account-{number}"));
         let mut own = Vec::new();
@@ -230,6 +229,12 @@ impl AgedDatabase {
         rustix::fs::syncfs(std::fs::File::open(&self.folder)?)?;
         Ok(server)
     }
+}
+
+/// The size of the directory's files whose names begin with `prefix`.
+fn file_bytes(data: &Path, prefix: &str) -> Result<u64, Failure> {
+    let files = versions(data)?;
+    Ok(files.iter().filter(|(name, ..)| name.starts_with(prefix)).map(|(_, len, _)| len).sum())
 }
 
 /// The name, length and modification time of each file.

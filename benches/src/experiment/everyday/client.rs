@@ -4,14 +4,13 @@
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
-use std::time::Duration;
 
 use kimberlite::typed::{
     Aggregate, CommandOptions, EventCodec, Snapshot, StateSource, execute_all,
 };
 use kimberlite_client::{
-    AppendOptions, CallOptions, Client, Config, EventBatch, EventFilter, NewEvent, Page,
-    ReadOptions, Stop, StreamId, SubjectCondition, block_on,
+    AppendOptions, CallOptions, Client, Config, EventBatch, EventFilter, NewEvent, ReadOptions,
+    Stop, StreamId, SubjectCondition, block_on,
 };
 use serde::{Deserialize, Serialize};
 use tokio::runtime::{Builder, Runtime};
@@ -29,14 +28,9 @@ pub fn serve_with_helper() -> Result<(), Failure> {
     service::serve::<Helper>()
 }
 
-pub(super) fn event(aggregate: usize, version: usize) -> Result<NewEvent, Failure> {
+fn event(aggregate: usize, version: usize) -> Result<NewEvent, Failure> {
     let subject = format!("account/{aggregate}");
     Ok(NewEvent::new(body(aggregate, version)?).event_type(EVENT_TYPE).subject(subject))
-}
-
-fn add_page(totals: &mut Totals, page: &Page, max_events: usize) -> Result<(), Failure> {
-    let mut events = page.events_with_attributes().take(max_events);
-    events.try_for_each(|(event, attributes)| totals.add(attributes.event_type, event.data))
 }
 
 struct Kimberlite {
@@ -74,7 +68,9 @@ impl Service for Kimberlite {
             None => client.read_named(&name, &read, call).await?,
         };
         let mut totals = Totals::default();
-        add_page(&mut totals, &page, usize::MAX)?;
+        for (event, attributes) in page.events_with_attributes() {
+            totals.add(attributes.event_type, event.data)?;
+        }
 
         let events = EventBatch::from_events([event(aggregate, totals.events)?])?;
         let (append, offset) = (AppendOptions::default(), page.resume_offset());
@@ -86,17 +82,6 @@ impl Service for Kimberlite {
             Some(id) => client.append_with(stop, id, events, &append, call).await?,
             None => client.append_named(stop, &name, events, &append, call).await?,
         };
-        Ok(totals)
-    }
-
-    async fn catch_up(&self, events: usize) -> Result<Totals, Failure> {
-        let accounts = EventFilter::default().stream_prefix("account-");
-        let subscription = self.client.follow(0, accounts, &CallOptions::default()).await?;
-        let mut totals = Totals::default();
-        while let missing @ 1.. = events - totals.events {
-            let page = subscription.next(Some(Duration::from_secs(60))).await?;
-            add_page(&mut totals, &page.ok_or("the subscription has too few events")?, missing)?;
-        }
         Ok(totals)
     }
 }
@@ -198,9 +183,5 @@ impl Service for Helper {
         })
         .await?;
         Ok(loaded)
-    }
-
-    async fn catch_up(&self, events: usize) -> Result<Totals, Failure> {
-        self.plain.catch_up(events).await
     }
 }

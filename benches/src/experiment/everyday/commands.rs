@@ -3,8 +3,9 @@
 use std::net::TcpListener;
 use std::path::Path;
 
+use super::EVENTS;
 use super::aged::PageCache;
-use super::aged_database::{AgedDatabase, MEMORY_MIB, NO_SCRUB, is_for};
+use super::aged_database::{AgedDatabase, MEMORY_MIB, NO_SCRUB};
 use super::counters::{RoundTrips, syncs};
 use super::dataset::load_one_table;
 use super::postgres::Postgres;
@@ -12,7 +13,6 @@ use super::service::{Kind, MAX_CALLERS, PARTS};
 use super::side::Side;
 use super::targets::Targets;
 use super::turns::Turns;
-use super::workload::EVENTS;
 use crate::Failure;
 use crate::cluster::{Cluster, ClusterSetup};
 use crate::context::{BenchContext, remove};
@@ -92,7 +92,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     let postgres = Postgres::start(&folder.join("postgres"), MEMORY_MIB)?;
     std::thread::scope(|scope| -> Result<(), Failure> {
         let table = scope.spawn(|| load_one_table(&postgres, aggregates, ""));
-        database.load(true)?;
+        database.load()?;
         Ok(table.join().map_err(|_| "loading PostgreSQL panicked")??)
     })?;
     let files = std::fs::read_dir(database.data())?.flatten();
@@ -107,8 +107,8 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
 
     let mut comparison = Comparison {
         context,
-        our_turns: Turns::new(0..aggregates).among(is_for),
-        their_turns: Turns::new(0..aggregates).among(is_for),
+        our_turns: Turns::new(aggregates),
+        their_turns: Turns::new(aggregates),
         targets: Targets::default(),
         details: DETAILS.into(),
     };

@@ -7,7 +7,6 @@
 //! | `KIND CALLERS NUMBER…` | loads each of these aggregates, and appends an event to it | totals |
 //! | `keep KIND CALLERS NUMBER…` | loads each one now, so that its next command need not | 0 0 |
 //! | `all KIND CALLERS NUMBER…` | runs one command on every [`PARTS`] of them | totals |
-//! | `catch-up EVENTS` | reads this many events of all aggregates, in commit order | totals |
 //!
 //! The totals are the number of events that were read, and the sum of their amounts.
 
@@ -89,7 +88,6 @@ pub trait Service: Sized {
     fn block_on<T>(&self, callers: usize, work: impl Future<Output = T>) -> T;
     async fn command(&self, caller: usize, kind: Kind, aggregate: usize)
     -> Result<Totals, Failure>;
-    async fn catch_up(&self, events: usize) -> Result<Totals, Failure>;
 
     async fn keep(&self, _kind: Kind, _aggregate: usize) -> Result<(), Failure> {
         Err("this service keeps no states".into())
@@ -110,9 +108,6 @@ pub fn serve<S: Service>() -> Result<(), Failure> {
                 service = Some(S::open(address, token)?);
                 println!("0");
                 continue;
-            }
-            (["catch-up", events], Some(service)) => {
-                service.block_on(1, service.catch_up(events.parse()?))?
             }
             (["keep", word, _, aggregates @ ..], Some(service)) => {
                 let kind = Kind::parse(word)?;

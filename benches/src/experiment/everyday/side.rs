@@ -40,7 +40,7 @@ impl Side {
         Ok([time, client, cpu, calls, bytes / 1e3])
     }
 
-    /// Returns the elapsed time, client CPU time and server CPU time, in µs per command or event.
+    /// Returns the elapsed time, client CPU time and server CPU time, in µs per command.
     pub fn measure(&mut self, turn: &Turn) -> Result<[f64; 3], Failure> {
         let server = CpuTimer::start_all(&self.server_pids)?;
         let client = CpuTimer::start(self.program.pid())?;

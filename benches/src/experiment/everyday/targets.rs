@@ -2,7 +2,10 @@
 
 use std::collections::HashMap;
 
-use super::tables::format_ratio;
+/// Rounds up, so that a ratio never looks better than it is.
+pub fn format_ratio(ratio: f64) -> String {
+    format!("{:.2}", (100.0 * ratio).ceil() / 100.0)
+}
 
 struct Row {
     name: String,

@@ -2,37 +2,31 @@
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::ops::Range;
 
+use super::EVENTS;
+use super::aged_database::is_for;
 use super::service::{Kind, Totals, amount};
-use super::workload::EVENTS;
 
 /// Work that both programs get.
 pub struct Turn {
     pub line: String,
-    /// The number of commands, or of events in a catch-up.
+    /// The number of commands.
     pub count: usize,
     pub expected: Totals,
 }
 
 pub struct Turns {
-    aggregates: Range<usize>,
-    /// Whether a kind of command works on an aggregate.
-    is_for: fn(Kind, usize) -> bool,
+    aggregates: usize,
     /// The number of commands so far, by table and aggregate.
-    pub appended: HashMap<(&'static str, usize), usize>,
+    appended: HashMap<(&'static str, usize), usize>,
     /// The number of random choices so far.
     draws: u64,
 }
 
 impl Turns {
-    pub fn new(aggregates: Range<usize>) -> Turns {
-        Turns { aggregates, is_for: |_, _| true, appended: HashMap::new(), draws: 0 }
-    }
-
-    /// Gives each kind of command its own aggregates.
-    pub fn among(self, is_for: fn(Kind, usize) -> bool) -> Turns {
-        Turns { is_for, ..self }
+    /// Each kind of command gets its own aggregates.
+    pub fn new(aggregates: usize) -> Turns {
+        Turns { aggregates, appended: HashMap::new(), draws: 0 }
     }
 
     /// Commands for random aggregates. These are distinct, so that no callers conflict.
@@ -42,8 +36,8 @@ impl Turns {
         while chosen.len() < count {
             self.draws += 1;
             let random = BuildHasherDefault::<DefaultHasher>::new().hash_one(self.draws);
-            let aggregate = self.aggregates.start + random as usize % self.aggregates.len();
-            if (self.is_for)(kind, aggregate) && chosen.insert(aggregate) {
+            let aggregate = random as usize % self.aggregates;
+            if is_for(kind, aggregate) && chosen.insert(aggregate) {
                 let appended = self.appended.entry((kind.table(), aggregate)).or_default();
                 expected.events += EVENTS + *appended;
                 expected.amount += balance(aggregate, EVENTS + *appended);
@@ -55,6 +49,6 @@ impl Turns {
     }
 }
 
-pub fn balance(aggregate: usize, events: usize) -> usize {
+fn balance(aggregate: usize, events: usize) -> usize {
     (0..events).map(|version| amount(aggregate, version)).sum()
 }

@@ -1,23 +1,20 @@
 /**
- * The service of `cargo xtask bench everyday` in TypeScript; with `--postgres`, on pg.
- * benches/src/experiment/everyday/service.rs describes its input and output, and bare.rs the
- * server of `--bare`. With `--helper`, commands use an `Aggregate` and have request ids.
+ * An event-sourced service in TypeScript; with `--postgres`, on pg.
+ * benches/src/experiment/everyday/service.rs describes its input and output. With `--helper`,
+ * commands use an `Aggregate` and have request ids.
  */
 
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { createRequire } from 'node:module';
-import { connect } from 'node:net';
 import { Client, type StreamId } from '@kimberlite/client';
 import { Aggregate, EventCodec, executeAll, type Snapshot } from '@kimberlite/client/typed';
 import { answerLines } from './empty.mjs';
 
 const MAX_CALLERS = 32;
 const PARTS = 8;
-const PAGE_ROWS = 10_000;
 const EVENT_TYPE = 'deposited';
 const AUDIT = "WITH a AS (INSERT INTO audit(who, stream) VALUES ('admin', $1))";
-const SCAN = 'SELECT * FROM accounts WHERE position > $1 ORDER BY position LIMIT $2';
 /** The tables and streams in which commands find their aggregates by subject. */
 const SHARED: Partial<Record<string, string>> = { subject: 'shared', phi: 'phi' };
 
@@ -54,7 +51,6 @@ interface Service {
   keep?(kind: string, aggregate: number): Promise<void>;
   commandOnAll?(totals: Totals, kind: string, aggregates: number[]): Promise<void>;
   command(totals: Totals, kind: string, aggregate: number, caller: number): Promise<void>;
-  catchUp(totals: Totals, count: number): Promise<void>;
   close(): Promise<unknown>;
 }
 
@@ -149,15 +145,6 @@ async function kimberlite(address: string, authToken: string | undefined): Promi
         : { expectedOffset: page.resumeOffset };
       await client.append(stream, [event], unchanged);
     },
-    async catchUp(totals, count) {
-      const subscription = await client.follow({ from: 0, prefix: 'account-' });
-      while (totals.events < count) {
-        const events = await subscription.nextEvents({ timeoutMs: 60_000 });
-        assert(events.length > 0, 'the subscription has too few events');
-        totals.add(events.slice(0, count - totals.events));
-      }
-      subscription.close();
-    },
     close: () => client.disconnect(),
   };
 }
@@ -197,66 +184,7 @@ async function postgres(url: string): Promise<Service> {
       const values = [`account/${aggregate}`, state.events, body(aggregate, state.events)];
       await query(caller, `append ${table}`, insert, values);
     },
-    async catchUp(totals, count) {
-      for (let start = 0; start < count; start += PAGE_ROWS) {
-        const { rows } = await query(0, 'scan', SCAN, [start, Math.min(PAGE_ROWS, count - start)]);
-        totals.add(rows);
-      }
-    },
     close: () => Promise.all(connections.map((connection) => connection.end())),
-  };
-}
-
-/** Only socket calls and JSON. The requests of all waiting callers are sent together. */
-function bare(address: string): Service {
-  const [host, port] = address.split(':');
-  const socket = connect({ host, port: Number(port), noDelay: true });
-  /** Each takes a line, and returns whether its response is complete. */
-  const receivers: ((line: string) => boolean)[] = [];
-  let unsent = '';
-  let partial = '';
-  socket.on('data', (chunk: Buffer) => {
-    const lines = (partial + chunk.toString()).split('\n');
-    partial = lines.pop() ?? '';
-    for (const line of lines) {
-      if (receivers[0]?.(line) === true) {
-        receivers.shift();
-      }
-    }
-  });
-  const flush = (): void => {
-    socket.write(unsent);
-    unsent = '';
-  };
-  /** Receives lines until they had `least` events, and returns the number of events. */
-  const call = (totals: Totals, request: string, least = 0): Promise<number> =>
-    new Promise((resolve) => {
-      if (unsent === '') {
-        process.nextTick(flush);
-      }
-      unsent += `${request}\n`;
-      let count = 0;
-      receivers.push((line) => {
-        for (const data of line === '' ? [] : line.split('\t')) {
-          totals.amount += (JSON.parse(data) as { amount: number }).amount;
-          count += 1;
-        }
-        if (count >= least) {
-          totals.events += count;
-          resolve(count);
-        }
-        return count >= least;
-      });
-    });
-  return {
-    async command(totals, kind, aggregate) {
-      const version = await call(totals, `read ${kind} ${aggregate}`);
-      await call(totals, `append ${kind} ${aggregate} ${body(aggregate, version).toString()}`);
-    },
-    async catchUp(totals, count) {
-      await call(totals, 'catch-up', count);
-    },
-    close: () => Promise.resolve(socket.end()),
   };
 }
 
@@ -272,9 +200,7 @@ async function respond(
       await service.command(totals, kind, Number(aggregates[index]), caller);
     }
   };
-  await (kind === 'catch-up'
-    ? service.catchUp(totals, count)
-    : Promise.all(Array.from({ length: count }, work)));
+  await Promise.all(Array.from({ length: count }, work));
   return `${totals.events} ${totals.amount}`;
 }
 
@@ -306,7 +232,7 @@ await answerLines(async ([kind = '', first = '', ...rest]) => {
       : respond(opened, kind, Number(first), rest);
   }
   const database = process.argv.includes('--postgres') ? postgres : kimberlite;
-  opened = process.argv.includes('--bare') ? bare(first) : await database(first, rest[0]);
+  opened = await database(first, rest[0]);
   return 0;
 });
 await opened?.close();

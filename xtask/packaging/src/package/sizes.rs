@@ -136,7 +136,7 @@ mod tests {
         for (name, text) in [
             (PAGE, &download),
             ("sdks/wasm/README.md", &download),
-            ("docs/benchmarks/sdks.md", &format!("| ≤ {CLIENT_LIMIT_MB} MB |")),
+            ("docs/BENCHMARKS.md", &format!("| ≤ {CLIENT_LIMIT_MB} MB |")),
         ] {
             assert!(read(name).contains(text), "{name} must say {text:?}");
         }
