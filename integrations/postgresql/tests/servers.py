@@ -1,4 +1,4 @@
-"""Private PostgreSQL and Kimberlite servers, for the tests and the benchmark."""
+"""Private PostgreSQL and Kimberlite servers for the tests."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 //! A snapshot in memory, with real blocks, that counts what is read from it.
-#![allow(dead_code, missing_docs)] // The benchmark uses only a part of it.
+#![allow(dead_code, missing_docs)]
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};

@@ -1,5 +1,5 @@
 //! Calls an engine from tests without async code.
-#![allow(dead_code, missing_docs)] // Examples and benchmarks use only a part of it.
+#![allow(dead_code, missing_docs)] // Examples use only a part of it.
 
 pub mod ledger;
 
