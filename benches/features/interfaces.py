@@ -177,6 +177,7 @@ class Python(Interface):
 
     def statement(self, job: Job) -> int:
         [row] = self.client.query("SELECT id FROM _attestations WHERE erasure = 'finished'")
+        self.client.signed_checkpoint()
         Path(job.path).write_text(self.client.prove("_audit", row["id"]))
         return 1
 
@@ -284,7 +285,7 @@ class Cli(Interface):
     def hold(self, job: Job) -> int:
         output = self.run("holds", "place", job.name, "--subject", job.subject)
         self.run("holds", "release", job.name)
-        return number_after("events", output)
+        return number_after("events that it protects", output)
 
     def preview_erasure(self, job: Job) -> int:
         output = self.run("erase", "--subject", job.subject, "--reference", job.name, "--dry-run")
@@ -382,7 +383,7 @@ class Http(Interface):
         return total
 
     def subscribe(self, _: Job) -> int:
-        text = self.send(f"subscribe?prefix={STREAM}&until_now=true").read()
+        text = self.send(f"subscribe?stream_prefix={STREAM}&until_now=true").read()
         messages = (
             json.loads(line[6:]) for line in text.split(b"\n") if line.startswith(b"data: ")
         )

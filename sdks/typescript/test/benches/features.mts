@@ -121,6 +121,7 @@ const calls: Record<string, (job: Job) => Promise<number | boolean>> = {
     const sql = "SELECT id FROM _attestations WHERE erasure = 'finished'";
     const [row] = await client.query<{ id: number }>(sql);
     assert(row !== undefined, 'the erasure has no attestation');
+    await client.signedCheckpoint();
     writeFileSync(job.path, await client.prove('_audit', row.id));
     return 1;
   },
