@@ -2,9 +2,9 @@
 
 import shutil
 import time
+from collections.abc import Callable
 from contextlib import ExitStack
 from datetime import timedelta
-from functools import partial
 from pathlib import Path
 
 import dataset
@@ -101,13 +101,22 @@ class Clinic:
             origin=self.origin,
         )
 
-    def time(self, interface: Interface, call: str, job: Job) -> tuple[int, Cost]:
+    def time(
+        self, interface: Interface, call: str, job: Job, finish: Callable[[Clinic], None] | None
+    ) -> tuple[int, Cost]:
         method = interface.method(call)
         assert method is not None
+
+        def work() -> int:
+            handled = method(job)
+            if finish is not None:
+                finish(self)
+            return handled
+
         if interface is self.http:
             self.http.reconnect()
         wait_until_idle(self.database.pids)
-        result = timed(partial(method, job), self.database.pids, interface.pid)
+        result = timed(work, self.database.pids, interface.pid)
         output = Path(job.path)
         if output.is_dir():
             shutil.rmtree(output)
@@ -124,6 +133,9 @@ class Clinic:
     def create_indexes(self, job: Job) -> None:
         self.python.create_index(job)
         self.python.create_unique_index(job)
+        self.wait_for_indexes()
+
+    def wait_for_indexes(self) -> None:
         pending = "SELECT 1 FROM _indexes WHERE NOT ready"
         servers.wait_for("indexing", lambda: len(self.client.query(pending)) == 0, 300)
 

@@ -24,6 +24,8 @@ STREAM = "visits"
 # Small writes go to these streams, so that the others keep their size.
 WRITTEN = ["debits", "credits"]
 DATA = '{"cents": 500}'
+# Each event of an HTTP response has this once.
+HTTP_EVENT = b'"offset":'
 
 
 @dataclass(frozen=True)
@@ -334,7 +336,7 @@ def number_after(label: str, output: str) -> int:
 
 
 class Http(Interface):
-    """Uses one connection, and parses each response as an application would."""
+    """Uses one connection. Like the CLI's output, bulk events are counted without being parsed."""
 
     name = "HTTP"
 
@@ -378,16 +380,16 @@ class Http(Interface):
 
     def read_all(self, _: Job) -> int:
         total = 0
-        while events := self.post("read", {"stream": STREAM, "from_offset": total})["events"]:
-            total += len(events)
-        return total
+        while True:
+            page = self.send("read", {"stream": STREAM, "from_offset": total}).read()
+            events = page.count(HTTP_EVENT)
+            if events == 0:
+                return total
+            total += events
 
     def subscribe(self, _: Job) -> int:
-        text = self.send(f"subscribe?stream_prefix={STREAM}&until_now=true").read()
-        messages = (
-            json.loads(line[6:]) for line in text.split(b"\n") if line.startswith(b"data: ")
-        )
-        return sum("offset" in message for message in messages)
+        messages = self.send(f"subscribe?stream_prefix={STREAM}&until_now=true").read()
+        return messages.count(HTTP_EVENT)
 
     def create_stream(self, job: Job) -> int:
         self.post("streams", {"name": job.name, "data_class": "PHI"})

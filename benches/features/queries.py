@@ -28,6 +28,8 @@ from settings import Settings
 from timing import duration, progress
 
 PAGE_ROWS = 1000
+# A turn that handles every event is long enough to vary little.
+BULK_ROUNDS = 3
 REPORTS = 16
 LOOKUP_INTERVAL_S = 0.05
 LOOKUP_TIMEOUT_MS = 1000
@@ -211,7 +213,7 @@ def compare_consumer(
         (Side("Kimberlite", bench.kimberlite, ours), theirs),
         metric=Metric.CPU,
         target=target,
-        rounds=bench.settings.rounds,
+        rounds=min(bench.settings.rounds, BULK_ROUNDS),
         count=bench.events,
     )
 
@@ -264,7 +266,7 @@ def verify(bench: Workbench) -> Row:
         (side("`verify`", client.verify), side("`verify_locally`", client.verify_locally)),
         metric=Metric.CPU,
         target=2,
-        rounds=bench.settings.rounds,
+        rounds=min(bench.settings.rounds, BULK_ROUNDS),
         count=bench.events,
     )
 

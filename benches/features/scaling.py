@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
-from statistics import median
+from statistics import median_low
 
 from clinic import Clinic
 from dataset import PROBE_EVENTS, WARDS
@@ -20,7 +20,7 @@ INTERFACE_LIMIT = 3
 GROWTH_SLACK_S = 0.005
 INTERFACE_SLACK_S = 0.05
 # A call is repeated until it has taken this much CPU time, at most three times.
-REPEAT_BUDGET_S = 0.15
+REPEAT_BUDGET_S = 0.3
 MAX_REPEATS = 3
 MAX_INTERFACES = 4
 
@@ -58,6 +58,8 @@ class Feature:
     has_subject: bool = False
     # Whether the call can be made again on the same database.
     is_repeatable: bool = True
+    # Waits for work that the call leaves to the server, and is timed with it.
+    finish: Callable[[Clinic], None] | None = None
 
     @property
     def call(self) -> str:
@@ -108,8 +110,20 @@ FEATURES = [
         sql="SELECT ward, sum(cents) FROM invoices GROUP BY ward",
         method="query",
     ),
-    Feature("create-index", "build a field index", SCALE, prepare=Clinic.drop_indexes),
-    Feature("create-unique-index", "build a unique index", SCALE, prepare=Clinic.drop_indexes),
+    Feature(
+        "create-index",
+        "build a field index",
+        SCALE,
+        prepare=Clinic.drop_indexes,
+        finish=Clinic.wait_for_indexes,
+    ),
+    Feature(
+        "create-unique-index",
+        "build a unique index",
+        SCALE,
+        prepare=Clinic.drop_indexes,
+        finish=Clinic.wait_for_indexes,
+    ),
     of_one_subject(
         "query-index",
         "query an indexed field",
@@ -169,7 +183,7 @@ class Row:
 
 
 def sizes(settings: Settings) -> tuple[int, int]:
-    small = settings.amount(20_000, 1_000)
+    small = settings.amount(10_000, 500)
     return small, small * SCALE
 
 
@@ -181,11 +195,11 @@ def cpu_seconds(feature: Feature, clinic: Clinic, index: int, repeats: int) -> f
         job = clinic.new_job(feature.sql, feature.has_subject)
         if feature.prepare is not None:
             feature.prepare(clinic, job)
-        result, cost = clinic.time(interface, feature.call, job)
+        result, cost = clinic.time(interface, feature.call, job, feature.finish)
         if result != (expected := feature.expected(clinic)):
             raise RuntimeError(f"{feature.name}, {interface.name}: {result} instead of {expected}")
         costs.append(cost.cpu)
-    return median(costs)
+    return median_low(costs)
 
 
 def measure(settings: Settings) -> list[Row]:
