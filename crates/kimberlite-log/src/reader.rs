@@ -13,6 +13,7 @@ use crate::disk::waits::{has_missed, read_together};
 use crate::entries::Entries;
 use crate::errors::{corruption, storage};
 use crate::format::block_location::BlockLocation;
+use crate::format::packed::CHUNK_BYTES;
 use crate::index::LogIndex;
 use crate::index::segment_indexer::SegmentIndexer;
 use crate::known_damage::header_crc;
@@ -126,31 +127,75 @@ impl LogReader {
         }
         let (rest, mut filled) = (Cell::new(blocks), 0);
         let read = || {
-            while let [first, ..] = rest.get() {
-                let space = &mut buffer[filled..];
-                let (close, span) = close_blocks(rest.get(), space.len());
-                self.read_at(first.segment.into(), first.start.into(), &mut space[..span])?;
+            while !rest.get().is_empty() {
+                let count = self.read_first_blocks(rest.get(), &mut buffer[filled..])?;
                 if has_missed() {
                     break;
                 }
-                let base = filled;
-                for block in close {
-                    let at = base + (block.start - first.start) as usize;
-                    if at != filled {
-                        buffer.copy_within(at..at + block.len(), filled);
-                    }
-                    filled += block.len();
-                }
-                rest.set(&rest.get()[close.len()..]);
+                let (done, later) = rest.get().split_at(count);
+                filled += done.iter().map(BlockLocation::len).sum::<usize>();
+                rest.set(later);
             }
             Ok(())
         };
         read_together(read, || self.prefetch_blocks(rest.get()))
     }
 
+    /// Reads as many blocks into `space` as one read covers, at least one. Returns their number.
+    fn read_first_blocks(
+        &self,
+        blocks: &[BlockLocation],
+        space: &mut [u8],
+    ) -> Result<usize, Error> {
+        let first = &blocks[0];
+        let (close, span) = close_blocks(blocks, MAX_GAP_BYTES, space.len());
+        let place_of = |block: &BlockLocation| {
+            let at = (block.start - first.start) as usize;
+            at..at + block.len()
+        };
+        let mut filled = 0;
+        if let Some((in_chunk, span)) = self.blocks_in_chunk(blocks, close.len()) {
+            let mut bytes = vec![0; span];
+            self.read_at(first.segment.into(), first.start.into(), &mut bytes)?;
+            for block in in_chunk {
+                space[filled..][..block.len()].copy_from_slice(&bytes[place_of(block)]);
+                filled += block.len();
+            }
+            return Ok(in_chunk.len());
+        }
+        self.read_at(first.segment.into(), first.start.into(), &mut space[..span])?;
+        for block in close {
+            let place = place_of(block);
+            if place.start != filled {
+                space.copy_within(place, filled);
+            }
+            filled += block.len();
+        }
+        Ok(close.len())
+    }
+
+    /// The first blocks that lie in one coded chunk of a packed segment, if there are more than
+    /// `count`, and the length of their read. Separate reads would each fetch the whole chunk.
+    fn blocks_in_chunk<'a>(
+        &self,
+        blocks: &'a [BlockLocation],
+        count: usize,
+    ) -> Option<(&'a [BlockLocation], usize)> {
+        let (first, next) = blocks.first().zip(blocks.get(count))?;
+        if next.segment != first.segment || next.start.abs_diff(first.start) as usize >= CHUNK_BYTES
+        {
+            return None;
+        }
+        let start = u64::from(first.start);
+        let chunk = self.files.segment(first.segment.into()).ok()?.coded_chunk(start)?;
+        let found = close_blocks(blocks, CHUNK_BYTES, (chunk.end - start) as usize);
+        (found.0.len() > count).then_some(found)
+    }
+
     fn prefetch_blocks(&self, mut blocks: &[BlockLocation]) {
         while let [first, ..] = blocks {
-            let ((close, span), start) = (close_blocks(blocks, usize::MAX), u64::from(first.start));
+            let (close, span) = close_blocks(blocks, MAX_GAP_BYTES, usize::MAX);
+            let start = u64::from(first.start);
             // If the file cannot be opened, the read that follows the prefetch reports the error.
             if let Ok(file) = self.files.segment(first.segment.into()) {
                 file.prefetch(start..start + span as u64);
@@ -183,12 +228,16 @@ impl LogReader {
 
 /// The first blocks, at least one, that one read of at most `max_bytes` covers, and the length of
 /// that read.
-fn close_blocks(blocks: &[BlockLocation], max_bytes: usize) -> (&[BlockLocation], usize) {
+fn close_blocks(
+    blocks: &[BlockLocation],
+    max_gap_bytes: usize,
+    max_bytes: usize,
+) -> (&[BlockLocation], usize) {
     let first = &blocks[0];
     let (mut count, mut span) = (1, first.len());
     for block in &blocks[1..] {
         let gap = (block.start as usize).checked_sub(first.start as usize + span);
-        let Some(gap) = gap.filter(|gap| *gap <= MAX_GAP_BYTES) else { break };
+        let Some(gap) = gap.filter(|gap| *gap <= max_gap_bytes) else { break };
         if block.segment != first.segment || span + gap + block.len() > max_bytes {
             break;
         }

@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 use super::buffers::BufferPool;
 use super::damage::Damage;
 use super::later_removals::{LaterRemovals, outdated};
+use super::paused_checks::PausedChecks;
 use super::tombstones::is_recorded;
 use super::validation::ExpectedBlock;
 use crate::errors;
@@ -42,6 +43,7 @@ pub(crate) struct BlockLoader {
     damage: Arc<Damage>,
     pub(crate) partial_reads: Arc<PartialReads>,
     pub(crate) later_removals: Arc<LaterRemovals>,
+    pub(crate) paused_checks: Arc<PausedChecks>,
     role: LogRole,
     pub(crate) cache: Option<Arc<BlockCache>>,
 }
@@ -56,8 +58,17 @@ impl BlockLoader {
         let damage = Arc::new(Damage::new(log.clone()));
         let partial_reads = Arc::new(PartialReads::new(log.clone(), cache_bytes));
         let later_removals = Arc::new(LaterRemovals::new(log.watch(), applied));
-        let (buffers, held) = (Arc::default(), Arc::new(Semaphore::new(HELD_BYTES)));
-        BlockLoader { damage, later_removals, partial_reads, log, role, buffers, held, cache: None }
+        BlockLoader {
+            log,
+            buffers: Arc::default(),
+            held: Arc::new(Semaphore::new(HELD_BYTES)),
+            damage,
+            partial_reads,
+            later_removals,
+            paused_checks: Arc::default(),
+            role,
+            cache: None,
+        }
     }
 
     /// A loader that prefers cached blocks and the index's copies, and validates them like stored ones.
@@ -102,7 +113,32 @@ impl BlockLoader {
         block: &BlockLocation,
     ) -> Result<BlockHeader, Error> {
         let bytes = self.read_start(block, BLOCK_HEADER_BYTES)?;
-        let header = ExpectedBlock::new(stream, block).header(&bytes, &self.damage)?;
+        self.retained_header(stream, block, &bytes)
+    }
+
+    /// The same for many ascending blocks. Headers that are close together take one read.
+    pub(crate) fn headers(
+        &self,
+        stream: &Stream,
+        blocks: &[BlockLocation],
+    ) -> Result<Vec<BlockHeader>, Error> {
+        let without_body = |block: &BlockLocation| BlockLocation { body_len: 0, ..*block };
+        let places = Vec::from_iter(blocks.iter().map(without_body));
+        let mut bytes = vec![0; blocks.len() * BLOCK_HEADER_BYTES];
+        if !is_readable(self.log.read_blocks(&places, &mut bytes))? {
+            return blocks.iter().map(|block| self.header(stream, block)).collect();
+        }
+        let stored = blocks.iter().zip(bytes.chunks(BLOCK_HEADER_BYTES));
+        stored.map(|(block, bytes)| self.retained_header(stream, block, bytes)).collect()
+    }
+
+    fn retained_header(
+        &self,
+        stream: &Stream,
+        block: &BlockLocation,
+        bytes: &[u8],
+    ) -> Result<BlockHeader, Error> {
+        let header = ExpectedBlock::new(stream, block).header(bytes, &self.damage)?;
         match header.is_expired() {
             false => Ok(header),
             true if block.first_offset < stream.first_offset() => {
@@ -214,7 +250,17 @@ impl BlockLoader {
 
     /// The block that holds an offset, which must exist.
     pub(crate) fn block_at(&self, stream: &Stream, offset: u64) -> Result<BlockLocation, Error> {
-        let mut found = self.find_blocks(stream, &mut None, offset..offset + 1, 0)?;
+        self.block_near(stream, &mut None, offset)
+    }
+
+    /// The same for one of many offsets that are close together.
+    pub(crate) fn block_near(
+        &self,
+        stream: &Stream,
+        cached_page: &mut CachedPage,
+        offset: u64,
+    ) -> Result<BlockLocation, Error> {
+        let mut found = self.find_blocks(stream, cached_page, offset..offset + 1, 0)?;
         found.pop().ok_or_else(|| missing_block(stream, offset))
     }
 

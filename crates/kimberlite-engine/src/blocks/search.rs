@@ -10,6 +10,9 @@ use super::batch::BlockBatch;
 use super::loader::BlockLoader;
 use crate::state::Stream;
 
+/// How much [`BlockSearch::visit_all`] reads at once.
+const BATCH_BYTES: usize = 1 << 20;
+
 /// Visits the blocks that may hold matching events, until the visitor returns a value. The index
 /// stores only hashes, so visitors compare the actual attributes.
 pub(crate) struct BlockSearch<'a> {
@@ -53,6 +56,28 @@ impl<'a> BlockSearch<'a> {
             (true, true) => self.rest.end = self.rest.end.min(self.rest.start),
         }
         Ok(None)
+    }
+
+    /// Visits all blocks in ascending order, as readers get them. Unlike [`BlockSearch::find`], it
+    /// reads many at once, because it cannot stop early.
+    pub(crate) fn visit_all(
+        mut self,
+        loader: &BlockLoader,
+        stream: &Stream,
+        mut visit: impl FnMut(BlockView<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        debug_assert!(!self.backwards);
+        while !self.rest.is_empty() {
+            let mut blocks = Vec::new();
+            let mut bytes = 0;
+            self.step(loader, stream, |block| {
+                blocks.push(*block);
+                bytes += block.len();
+                Ok((bytes >= BATCH_BYTES).then_some(()))
+            })?;
+            loader.visit(stream, &blocks, &mut visit)?;
+        }
+        Ok(())
     }
 
     /// Searches to the end, and visits the blocks as readers get them.

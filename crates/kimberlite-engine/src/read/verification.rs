@@ -19,7 +19,7 @@ use super::log_reads::LogReads;
 use super::read_path::ReadPath;
 use super::removal_records::visit_removals;
 use crate::audit::Delivery;
-use crate::blocks::{BlockBatch, BlockLoader, is_authentic};
+use crate::blocks::{BlockBatch, BlockLoader, NextPart, is_authentic};
 use crate::caller::Caller;
 use crate::errors;
 use crate::pool::Pipe;
@@ -153,10 +153,19 @@ pub(crate) fn verify_part(
     let head = if from.count == 0 { stream.identity.genesis() } else { from.head };
     let chain = ChainVerifier::new(head, from.count);
     let mut checked = CheckedChain::new(chain, stream, loader, from.position);
+    let stream_id = stream.identity.stream_id;
+    let part_at = |offset| NextPart { stream_id, position: from.position, offset };
+    if let Some(listings) = loader.paused_checks.resume(part_at(from.count)) {
+        checked.listings = listings;
+    }
     let end = stream.end_at(loader.index(), from.position)?;
     let is_complete = check_part(stream, loader, end, &mut checked)?;
     checked.listings.flush()?;
-    Ok((checked.response(from.position), is_complete))
+    let found = checked.response(from.position);
+    if !is_complete {
+        loader.paused_checks.pause(part_at(found.count), checked.listings);
+    }
+    Ok((found, is_complete))
 }
 
 /// Checks the next chunks; returns whether it has reached `end` or a bad block.
@@ -217,9 +226,11 @@ fn check_blocks(
         }
         *unhashed_writers += unhashed.filter(|_| !stream.is_internal()).unwrap_or(0);
         // Compaction may have removed the keys of erased events from the index already.
-        match erased.is_empty() {
-            true => listings.add(batch.bytes_of((at, block)), block)?,
-            false => listings.add(&stored.redacted(&erased)?, block)?,
+        if erased.is_empty() {
+            listings.add(&stored, batch.bytes_of((at, block)), block)?;
+        } else {
+            let redacted = stored.redacted(&erased)?;
+            listings.add(&StoredBlock::parse(&redacted)?, &redacted, block)?;
         }
         at += block.len();
     }

@@ -10,7 +10,7 @@ use kimberlite_proof::{Deletion, ErasedRange, Expire, ExpireRanges, LedgerEntry}
 use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::{Error, ErrorCode, KeptEvents, Place, StreamOffset};
 
-use super::expiry_survivors::{StepBudget, end_of, find_survivors};
+use super::expiry_survivors::{StepBudget, SurvivorPlan, end_of};
 use super::rules::Rules;
 use super::staying::{Staying, find_protected, find_staying, summary_types};
 use crate::blocks::BlockLoader;
@@ -67,6 +67,8 @@ struct DueEvents {
     end: u64,
     /// Covers the first of `rest`, unless the search has passed its window.
     staying: Staying,
+    /// The marks of the window's next steps.
+    survivors: SurvivorPlan,
     /// No retention period protects the events before this offset, even those that are not due.
     unprotected_end: u64,
     /// Whether an earlier event stays, which a member of 0.1.1 would not let expiry pass.
@@ -227,6 +229,7 @@ impl ExpireSearch {
             rest,
             end,
             staying,
+            survivors: SurvivorPlan::default(),
             unprotected_end,
             is_blocked: false,
         }))
@@ -243,10 +246,8 @@ impl ExpireSearch {
         batch: &mut ExpiryBatch,
     ) -> Result<u64, Error> {
         let window = due.rest.start..due.staying.window.end;
-        let mut step_end = due.staying.step_end(stream, window.start, budget.ranges);
-        while due.staying.keep_owners(&reads.loader, stream, &(window.start..step_end))? {
-            step_end = due.staying.step_end(stream, window.start, budget.ranges).min(step_end);
-        }
+        let mut step_end =
+            due.staying.next_step(&reads.loader, stream, window.start, budget.ranges)?;
         let mut expiring = due.staying.expiring(stream, window.start..step_end);
         let mut waiting = OffsetSet::default();
         if reads.applied.check_format_6("an expiry around retained events").is_err() {
@@ -268,7 +269,8 @@ impl ExpireSearch {
             // A shorter step could take a subject's value and leave its other events.
             let unlimited = &mut StepBudget::unlimited();
             let budget = if lapsing_owners.is_some() { unlimited } else { &mut *budget };
-            survivors = find_survivors(reads, stream, &expiring, budget)?;
+            let later_steps = || due.staying.forecast(&reads.loader, stream, step_end);
+            survivors = due.survivors.find(reads, stream, &expiring, budget, later_steps)?;
         }
         if let Some(found) = &survivors
             && found.note.end_offset < end_of(&expiring)
@@ -310,11 +312,7 @@ impl ExpireSearch {
         let stream_id = identity.stream_id;
         let end = end_of(expiring);
         let position = reads.loader.block_at(stream, end - 1)?.index;
-        let mut bytes = 0;
-        for range in expiring.ranges() {
-            bytes += stream.data_bytes_in(index, range)?;
-        }
-        batch.bytes += bytes;
+        batch.bytes += stream.data_bytes_of(index, expiring)?;
         batch.expired.extend(expiring.ranges().map(|range| (stream_id, range)));
         let (catalogue, after) =
             (reads.applied.catalogue(), Place { position, stream_id, offset: end });
@@ -353,10 +351,15 @@ pub(crate) fn expiry_record(
     if expiring.ranges().eq(std::iter::once(first..end)) {
         return Ok(prefix.map(LedgerEntry::Expire));
     }
+    let mut page = None;
+    let mut last_blocks = Vec::new();
+    for range in expiring.ranges() {
+        last_blocks.push(loader.block_near(stream, &mut page, range.end - 1)?);
+    }
     let mut ranges = Vec::new();
-    for Range { start: first_offset, end: end_offset } in expiring.ranges() {
-        let chain = header_before(loader, stream, end_offset)?.1.chain;
-        ranges.push(ErasedRange { first_offset, end_offset, chain });
+    for (range, last) in expiring.ranges().zip(loader.headers(stream, &last_blocks)?) {
+        let Range { start: first_offset, end: end_offset } = range;
+        ranges.push(ErasedRange { first_offset, end_offset, chain: last.chain });
     }
     let stream_id = stream.identity.stream_id;
     let genesis = stream.identity.genesis();

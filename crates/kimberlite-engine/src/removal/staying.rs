@@ -10,6 +10,7 @@ use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::{Attribute, Error, KeptEvents};
 
+use super::expiry_survivors::STEP_RANGES;
 use super::rules::Rules;
 use super::survivors::{Survivors, has_type, scan_blocks};
 use crate::blocks::{BlockLoader, BlockSearch};
@@ -22,6 +23,9 @@ use crate::unique::DueOwners;
 const WINDOW_EVENTS: usize = 1 << 20;
 const WINDOW_SUBJECTS: usize = 1 << 18;
 const WINDOW_BYTES: usize = 1 << 30;
+
+/// With a new subject in each range, this many steps fill a search for survivors.
+const MAX_FORECAST_STEPS: usize = 64;
 
 /// Stands for the subject of an erased event, which nothing protects.
 const ERASED: u32 = u32::MAX;
@@ -68,7 +72,7 @@ impl Staying {
 
     /// Keeps the owning events that a step, which takes a part of the window, must leave. Returns
     /// whether it has found more of them.
-    pub(super) fn keep_owners(
+    fn keep_owners(
         &mut self,
         loader: &BlockLoader,
         stream: &Stream,
@@ -76,8 +80,9 @@ impl Staying {
     ) -> Result<bool, Error> {
         let Some(owners) = &self.owners else { return Ok(false) };
         let outlived = owners.outlived(step, &self.blocks);
+        let mut page = None;
         for &offset in &outlived {
-            let block = loader.block_at(stream, offset)?;
+            let block = loader.block_near(stream, &mut page, offset)?;
             self.keep(Reason::UniqueValue, block.first_offset..block.end_offset(), offset);
         }
         Ok(!outlived.is_empty())
@@ -93,8 +98,59 @@ impl Staying {
         self.owners.as_ref().map_or_else(Vec::new, |it| it.released_values(stream, expiring))
     }
 
-    /// The end of a step that expires at most so many ranges of the window.
-    pub(crate) fn step_end(&self, stream: &Stream, start: u64, max_ranges: usize) -> u64 {
+    /// Returns the end of a step that expires at most so many ranges of the window, and keeps the
+    /// owning events that it must leave.
+    pub(super) fn next_step(
+        &mut self,
+        loader: &BlockLoader,
+        stream: &Stream,
+        start: u64,
+        max_ranges: usize,
+    ) -> Result<u64, Error> {
+        let mut end = self.step_end(stream, start, max_ranges);
+        while self.keep_owners(loader, stream, &(start..end))? {
+            end = self.step_end(stream, start, max_ranges).min(end);
+        }
+        Ok(end)
+    }
+
+    /// The events that each of the next steps from an offset is going to expire, unless its budget
+    /// ends it early.
+    pub(super) fn forecast(
+        &mut self,
+        loader: &BlockLoader,
+        stream: &Stream,
+        start: u64,
+    ) -> Result<Vec<OffsetSet>, Error> {
+        // The owning events that a step must leave depend on where it really ends.
+        let blocks = self.blocks.clone();
+        let events = self.events.clone();
+        let steps = self.take_steps(loader, stream, start);
+        self.blocks = blocks;
+        self.events = events;
+        steps
+    }
+
+    fn take_steps(
+        &mut self,
+        loader: &BlockLoader,
+        stream: &Stream,
+        mut start: u64,
+    ) -> Result<Vec<OffsetSet>, Error> {
+        let mut steps = Vec::new();
+        while start < self.window.end && steps.len() < MAX_FORECAST_STEPS {
+            let end = self.next_step(loader, stream, start, STEP_RANGES)?;
+            let expiring = self.expiring(stream, start..end);
+            // A step that expires nothing needs no marks.
+            if !expiring.is_empty() {
+                steps.push(expiring);
+            }
+            start = end;
+        }
+        Ok(steps)
+    }
+
+    fn step_end(&self, stream: &Stream, start: u64, max_ranges: usize) -> u64 {
         let mut rest = start..self.window.end;
         let mut ranges = 0;
         while !rest.is_empty() {
@@ -173,14 +229,15 @@ fn keep_held(
     let window = staying.window.clone();
     for held in rules.holds_on(stream.identity.stream_id) {
         let search = BlockSearch::new(held.filter_for(&window), window.clone());
-        search.find(loader, stream, |block, view| {
-            let subjects = column_values(view.attributes(), Attribute::Subject, block.count)?;
-            for (offset, subject) in (block.first_offset..).zip(subjects) {
+        search.visit_all(loader, stream, |view| {
+            let block = view.header.first_offset..view.end_offset();
+            let subjects = column_values(view.attributes(), Attribute::Subject, view.header.count)?;
+            for (offset, subject) in block.clone().zip(subjects) {
                 if rules.is_held(stream, subject) {
-                    staying.keep(Reason::Hold, block.first_offset..block.end_offset(), offset);
+                    staying.keep(Reason::Hold, block.clone(), offset);
                 }
             }
-            Ok(None::<()>)
+            Ok(())
         })?;
     }
     Ok(())

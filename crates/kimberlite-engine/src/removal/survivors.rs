@@ -9,7 +9,7 @@ use kimberlite_proof::Erase;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{Attribute, Error};
 
-use crate::blocks::{BlockBatch, BlockLoader, BlockSearch};
+use crate::blocks::{BlockBatch, BlockLoader, BlockSearch, RetainedBlocks};
 use crate::state::{GapMarks, Stream, column_values, parse_block};
 
 /// One search of the index looks for at most so many subjects, because each of its steps looks up
@@ -136,15 +136,15 @@ fn subjects_of(
     Ok((block.first_offset..).zip(values.into_iter().map(<[u8]>::to_vec)).collect())
 }
 
-/// Like [`scan_blocks`], with each block's subjects. Erased events have none.
+/// Like [`scan_ranges`], with each block's subjects. Erased events have none.
 pub(super) fn scan_subjects(
     loader: &BlockLoader,
     stream: &Stream,
-    offsets: Range<u64>,
+    ranges: impl Iterator<Item = Range<u64>>,
     types: &[String],
     mut visit: impl FnMut(&BlockLocation, &[&[u8]]) -> bool,
 ) -> Result<(), Error> {
-    scan_blocks(loader, stream, offsets, |block, view| Ok(visit(block, &subjects_in(view, types)?)))
+    scan_ranges(loader, stream, ranges, |block, view| Ok(visit(block, &subjects_in(view, types)?)))
 }
 
 /// Passes each retained block that has any of these offsets to `visit` as readers get it, until
@@ -152,15 +152,25 @@ pub(super) fn scan_subjects(
 pub(crate) fn scan_blocks(
     loader: &BlockLoader,
     stream: &Stream,
-    mut offsets: Range<u64>,
+    offsets: Range<u64>,
+    visit: impl FnMut(&BlockLocation, &BlockView<'_>) -> Result<bool, Error>,
+) -> Result<(), Error> {
+    scan_ranges(loader, stream, std::iter::once(offsets), visit)
+}
+
+/// The same for ascending ranges of offsets.
+fn scan_ranges(
+    loader: &BlockLoader,
+    stream: &Stream,
+    ranges: impl Iterator<Item = Range<u64>>,
     mut visit: impl FnMut(&BlockLocation, &BlockView<'_>) -> Result<bool, Error>,
 ) -> Result<(), Error> {
-    let mut page = None;
-    while !offsets.is_empty() {
-        let retained = stream.first_retained(offsets.clone());
-        let blocks = loader.find_blocks(stream, &mut page, retained, SCAN_BYTES)?;
-        let Some(last) = blocks.last() else { break };
-        offsets.start = last.end_offset();
+    let mut retained = RetainedBlocks::new(loader, stream, ranges);
+    loop {
+        let blocks = retained.next_batch(SCAN_BYTES)?;
+        if blocks.is_empty() {
+            return Ok(());
+        }
         let batch = BlockBatch::read(loader, &blocks)?;
         let mut at = 0;
         for block in &blocks {
@@ -180,7 +190,6 @@ pub(crate) fn scan_blocks(
             }
         }
     }
-    Ok(())
 }
 
 /// The events of a stream that remain after a step.
@@ -207,9 +216,9 @@ impl<'a> Survivors<'a> {
         &self,
         subjects: &mut HashSet<Box<[u8]>>,
         mut offsets: Range<u64>,
-    ) -> Result<Vec<u64>, Error> {
+    ) -> Result<HashMap<Box<[u8]>, u64>, Error> {
         debug_assert!(self.erasing.is_empty());
-        let mut found = Vec::new();
+        let mut found = HashMap::new();
         if subjects.len() > MAX_SEARCHED_SUBJECTS {
             // The allowance starts at an eighth of what all subjects would earn.
             let credit = subjects.len() / 8;
@@ -218,12 +227,12 @@ impl<'a> Survivors<'a> {
             scan_subjects(
                 self.loader,
                 self.stream,
-                offsets.clone(),
+                std::iter::once(offsets.clone()),
                 self.types,
                 |block, values| {
                     for (offset, value) in (block.first_offset..).zip(values) {
-                        if subjects.remove(*value) {
-                            found.push(offset);
+                        if let Some(subject) = subjects.take(*value) {
+                            found.insert(subject, offset);
                         }
                     }
                     offsets.start = block.end_offset();
@@ -242,7 +251,7 @@ impl<'a> Survivors<'a> {
         for chunk in rest.chunks(MAX_SEARCHED_SUBJECTS) {
             let wanted = Vec::from_iter(chunk.iter().map(|subject| &**subject));
             let oldest = self.find(&wanted, offsets.clone(), false)?;
-            found.extend(oldest.values());
+            found.extend(oldest.iter().map(|(subject, offset)| (Box::from(*subject), *offset)));
             subjects.extend(chunk.iter().filter(|it| !oldest.contains_key(&***it)).cloned());
         }
         Ok(found)

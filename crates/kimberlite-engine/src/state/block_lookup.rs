@@ -3,10 +3,15 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_log::{BlockLocation, BlockPage, LogIndex};
 use kimberlite_wire::{Error, ErrorCode, Place};
 
 use super::stream::Stream;
+
+/// The blocks of a range with at most this many events are added up. That takes fewer pages of the
+/// index than the running totals at its ends.
+const MAX_WALKED_EVENTS: u64 = 512;
 
 /// The page of the index that was read last. The next block is likely to be on it or the next one.
 pub(crate) type CachedPage = Option<BlockPage>;
@@ -107,12 +112,24 @@ impl Stream {
         Ok(indexed + in_memory)
     }
 
-    /// The bytes of the events in a range of whole blocks.
-    pub(crate) fn data_bytes_in(
-        &self,
-        index: &LogIndex,
-        offsets: Range<u64>,
-    ) -> Result<u64, Error> {
+    /// The bytes of the events in a set of whole blocks.
+    pub(crate) fn data_bytes_of(&self, index: &LogIndex, set: &OffsetSet) -> Result<u64, Error> {
+        let mut page = None;
+        let mut bytes = 0;
+        for offsets in set.ranges() {
+            if offsets.end - offsets.start > MAX_WALKED_EVENTS {
+                bytes += self.data_bytes_in(index, offsets)?;
+                continue;
+            }
+            self.walk(index, &mut page, offsets.start, offsets.end, |block| {
+                bytes += block.data_bytes();
+                true
+            })?;
+        }
+        Ok(bytes)
+    }
+
+    fn data_bytes_in(&self, index: &LogIndex, offsets: Range<u64>) -> Result<u64, Error> {
         {
             // Memory has no running totals, so a difference would add up all earlier blocks twice.
             let blocks = self.blocks();

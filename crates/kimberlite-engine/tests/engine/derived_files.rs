@@ -74,7 +74,7 @@ fn assert_finds_everything(site: &Site) {
     assert_eq!(verify(site), Ok(true));
 }
 
-fn number(bytes: &[u8], at: usize, len: usize) -> usize {
+pub fn number(bytes: &[u8], at: usize, len: usize) -> usize {
     bytes[at..at + len].iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte))
 }
 

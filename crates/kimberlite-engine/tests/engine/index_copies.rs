@@ -64,7 +64,7 @@ fn by_subjects(stream_id: u64, subjects: &[&str]) -> Request {
 }
 
 /// Completes the active segment, and waits until the index has copies of its events.
-fn settle(site: &Site) {
+pub fn settle(site: &Site) {
     let filler = site.id_of("filler").unwrap_or_else(|_| site.stream("filler"));
     wait_until("the index has copies", || {
         (0..3).for_each(|_| _ = site.append(filler, &[&[0; 30_000]]).unwrap());

@@ -32,6 +32,7 @@ mod grants;
 mod hashed_writers;
 mod held_events;
 mod history_checks;
+mod index_checks;
 mod index_copies;
 mod index_size;
 mod later_fields;

@@ -411,10 +411,14 @@ impl Compactor {
     /// events that are due. Otherwise, daily expiry would complete a segment every day.
     fn spares_active(&self, progress: &Progress, position: u64) -> bool {
         let mut is_earlier = !self.is_urgent() && progress.stale(&self.index).is_empty();
+        let mut page = None;
         let visited = self.removals.visit(progress.through, &mut |removal| {
             is_earlier = is_earlier
                 && removal.is_expiry
-                && self.index.segments_with(removal.stream_id, removal.offsets).is_some();
+                && self
+                    .index
+                    .segments_with(removal.stream_id, removal.offsets, &mut page)
+                    .is_some();
         });
         let indexer = self.indexer().filter(|_| is_earlier && visited.is_ok());
         indexer.is_some_and(|it| it.checkpoint_active(position, &mut || self.until_stopped()))

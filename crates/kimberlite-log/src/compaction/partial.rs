@@ -59,7 +59,7 @@ fn segment_with_events(
     removal: &Removal,
 ) -> Option<u64> {
     // If a footer is lost, the events may be in any segment.
-    let located = index.segments_with(removal.stream_id, removal.offsets.clone());
+    let located = index.segments_with(removal.stream_id, removal.offsets.clone(), &mut None);
     let pending = clean_through.iter().filter(|(_, through)| **through < removal.position);
     let mut segments = pending.map(|(segment, _)| *segment);
     segments.find(|segment| located.as_ref().is_none_or(|located| located.contains(segment)))

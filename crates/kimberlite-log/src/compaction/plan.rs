@@ -50,9 +50,11 @@ impl Plan {
         let mut plan = Plan { position, is_cumulative: after == 0, ..Plan::default() };
         let is_done = |segment, at| progress.segments.get(&segment).is_some_and(|done| *done >= at);
         let mut is_located = true;
+        let mut page = None;
         for removal in removals {
             if is_located && removal.position > progress.through {
-                let found = index.segments_with(removal.stream_id, removal.offsets.clone());
+                let found =
+                    index.segments_with(removal.stream_id, removal.offsets.clone(), &mut page);
                 is_located = found.is_some();
                 let due = found.into_iter().flatten().filter(|n| !is_done(*n, removal.position));
                 plan.segments.extend(due.map(|segment| (segment, SegmentTask::Rewrite)));

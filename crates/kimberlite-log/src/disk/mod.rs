@@ -142,6 +142,13 @@ pub trait DiskFile: Send + Sync + Debug {
         self.read_at(position, buffer)
     }
 
+    /// The range around a position that any read within it has to decode, if there is one. Other
+    /// disks keep the default.
+    #[doc(hidden)]
+    fn coded_chunk(&self, _position: u64) -> Option<Range<u64>> {
+        None
+    }
+
     /// Whether an interrupted write destroys the other content of its sectors. The log then starts
     /// each frame in a new sector.
     fn needs_padding(&self) -> bool {

@@ -174,6 +174,12 @@ impl PackedReader<'_> {
         Ok(len)
     }
 
+    /// See [`DiskFile::coded_chunk`]. A read reports why the table is missing.
+    pub(super) fn coded_chunk(&self, position: u64) -> Option<Range<u64>> {
+        let chunk = self.directory().ok()?.table.as_ref()?.chunk_at(position)?;
+        (!chunk.is_verbatim()).then_some(chunk.range)
+    }
+
     /// The first chunks of a range that one read can fetch. All or none of them are verbatim.
     fn chunks_of(&self, range: Range<u64>) -> io::Result<Vec<ChunkRef>> {
         let (directory, mut chunks) = (self.directory()?, Vec::<ChunkRef>::new());

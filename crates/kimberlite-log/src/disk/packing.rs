@@ -347,6 +347,11 @@ impl DiskFile for FileHandle {
         }
     }
 
+    fn coded_chunk(&self, position: u64) -> Option<Range<u64>> {
+        let stored = self.stored();
+        stored.packed()?.coded_chunk(position)
+    }
+
     fn needs_padding(&self) -> bool {
         self.stored().file.needs_padding()
     }

@@ -68,11 +68,16 @@ fn copy_ranges(mut lengths: &[u8]) -> impl Iterator<Item = Range<usize>> {
     })
 }
 
+/// [`copy_ranges`] for a whole page.
+pub(crate) fn copy_ranges_of(page: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    copy_ranges(sections(page)[0])
+}
+
 /// All postings of a page.
 pub(crate) fn postings_of_page(page: &[u8]) -> impl Iterator<Item = RunPosting> {
     let keys = keys_in(page, RunKey::default());
     let postings = keys.flat_map(|postings| std::iter::repeat(postings.key).zip(postings));
-    let all = postings.zip(copy_ranges(sections(page)[0]));
+    let all = postings.zip(copy_ranges_of(page));
     all.map(|((key, location), copy)| RunPosting { key, location, copy })
 }
 

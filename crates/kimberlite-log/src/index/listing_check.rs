@@ -1,13 +1,13 @@
 //! Checks that the runs list a stream's blocks under all of their keys, and that their copies are
 //! right, for a verification.
 //!
-//! It looks up the keys in sorted batches, and reads a page at most once for each batch. The cost
-//! therefore depends on the size of the stream, not on that of the log.
+//! It looks up the keys in sorted batches, and reads a page at most once for each batch. Where that
+//! would take more reads than the run has pages, [`ListingSums`] confirm most keys instead. The
+//! cost therefore depends on the size of the stream, not on that of the log.
 
 use std::sync::Arc;
 
 use kimberlite_wire::attributes::ERASED_TYPE;
-use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{Attribute, Error, ErrorCode};
 
@@ -16,6 +16,7 @@ use super::fields::FieldLister;
 use super::rebuild::{IndexResult, Unreadable};
 use super::run_builder::RunBuilder;
 use super::runs::checked_pages::CheckedPage;
+use super::runs::listing_sums::{ListingSums, SummedKeys, Wanted};
 use super::runs::reader::RunReader;
 use super::runs::search::{offsets_in, overlap};
 use super::segment_index::SegmentIndex;
@@ -31,9 +32,6 @@ use crate::offset_set::OffsetSet;
 /// again.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// A posting that the runs must have, and the copy that it may have.
-type Wanted<'a> = (RunKey, BlockLocation, &'a [u8]);
-
 /// Takes the blocks of one stream in order, and fails with CORRUPTION if a run hides or
 /// changes an event.
 #[derive(Debug)]
@@ -45,18 +43,25 @@ pub struct ListingCheck {
     batch: Option<RunBuilder>,
     /// The erased offsets in the batch.
     erased: OffsetSet,
+    /// Only runs that had blocks of the last batch keep their sums.
+    sums: Vec<ListingSums>,
 }
 
 impl ListingCheck {
     /// The blocks must lack the events that were removed up to `position`.
     pub fn new(index: &LogIndex, stream_id: u64, position: u64) -> ListingCheck {
         let index = index.segments.clone();
-        let (field_ids, batch, erased) = Default::default();
-        ListingCheck { index, stream_id, position, field_ids, batch, erased }
+        let (field_ids, batch, erased, sums) = Default::default();
+        ListingCheck { index, stream_id, position, field_ids, batch, erased, sums }
     }
 
-    /// Adds the next block, which must be valid.
-    pub fn add(&mut self, bytes: &[u8], location: &BlockLocation) -> Result<(), Error> {
+    /// Adds the next block, with the bytes from which it was parsed.
+    pub fn add(
+        &mut self,
+        block: &StoredBlock<'_>,
+        bytes: &[u8],
+        location: &BlockLocation,
+    ) -> Result<(), Error> {
         // Later segments are searched through lists that are built from their blocks.
         if u64::from(location.segment) > self.index.indexed() {
             return Ok(());
@@ -69,28 +74,27 @@ impl ListingCheck {
             self.erased = OffsetSet::default();
             batch
         });
-        let header = BlockHeader::decode(bytes)?;
-        if header.is_redacted() {
-            StoredBlock::parse(bytes)?.erased().into_iter().for_each(|it| self.erased.insert(it));
-        }
-        batch.add((&header, bytes), *location, true);
+        block.erased().into_iter().for_each(|offsets| self.erased.insert(offsets));
+        batch.add_parsed((&block.header, bytes), *location, true, || Some(*block));
         if batch.bytes() < BATCH_BYTES { Ok(()) } else { self.flush() }
     }
 
     /// Checks the blocks that are not checked yet. A run that hides one is no longer used.
     pub fn flush(&mut self) -> Result<(), Error> {
         let Some(mut batch) = self.batch.take() else { return Ok(()) };
-        // Searches for tombstones do not use the index.
-        let tombstones = self.index.hasher.value(Attribute::Type, ERASED_TYPE.as_bytes());
+        let tombstones = self.tombstones();
         let mut wanted = Vec::new();
         let has_copies = batch.has_copies;
         batch.visit_postings(|key, posting, copy| {
             wanted.extend((key.major != tombstones).then_some((key, *posting, copy)));
         });
         let mut result = Ok(());
+        let mut earlier_sums = std::mem::take(&mut self.sums);
         for reader in self.index.roots().iter().filter_map(|part| part.reader(&self.index)) {
-            match self.first_hidden(reader, &wanted, has_copies) {
-                Ok(None) => {}
+            let at = earlier_sums.iter().position(|sums| sums.serial == reader.run.serial);
+            let mut sums = at.map(|at| earlier_sums.swap_remove(at));
+            match self.first_hidden(reader, &wanted, has_copies, &mut sums) {
+                Ok(None) => self.sums.extend(sums),
                 Ok(Some(offset)) => {
                     reader.reject();
                     result = Err(self.error(reader, offset));
@@ -103,13 +107,19 @@ impl ListingCheck {
         result
     }
 
+    /// The major part of the tombstones' key. Searches for tombstones do not use the index.
+    fn tombstones(&self) -> u64 {
+        self.index.hasher.value(Attribute::Type, ERASED_TYPE.as_bytes())
+    }
+
     /// The offset of the first of these postings that a search would miss because of a run, or
-    /// whose copy is wrong.
+    /// whose copy is wrong. It starts, advances or drops the run's sums.
     fn first_hidden(
         &self,
         reader: RunReader<'_>,
         wanted: &[Wanted<'_>],
         has_copies: bool,
+        sums: &mut Option<ListingSums>,
     ) -> IndexResult<Option<u64>> {
         let is_inside = |it: &BlockLocation| reader.run.id.segments().contains(&it.segment.into());
         let blocks = wanted.iter().take_while(|(key, ..)| key.is(KeyKind::Stream));
@@ -121,20 +131,45 @@ impl ListingCheck {
         if let Some(block) = blocks.clone().find(|block| is_claimed(block) && !is_inside(block)) {
             return Ok(Some(block.first_offset));
         } else if !blocks.any(is_inside) {
+            *sums = None;
             return Ok(None);
         }
         // Searches ignore the run for a field that it lacks in any segment.
+        let mut field_ids = Vec::new();
         let mut lacking = Vec::new();
         for id in &self.field_ids {
-            lacking.extend((!reader.has_field(*id)?).then_some(*id));
+            match reader.has_field(*id)? {
+                true => field_ids.push(*id),
+                false => lacking.push(*id),
+            }
         }
+        let mut inside = Vec::from_iter(wanted.iter().filter(|(_, posting, _)| is_inside(posting)));
+        if let Some(claimed) = claimed.filter(|_| sums.is_none()) {
+            let stream_id = self.stream_id;
+            let keys = SummedKeys { stream_id, tombstones: self.tombstones(), field_ids };
+            *sums = ListingSums::start_if_cheaper(reader, keys, &claimed, &inside)?;
+        }
+        if let Some(sums) = sums {
+            sums.add_batch(reader, &inside)?;
+            inside.retain(|(key, posting, _)| !sums.confirms(*key, posting, has_copies));
+        }
+        inside.retain(|(key, ..)| !key.is(KeyKind::Field) || key.is_of_other_field(&lacking));
+        self.look_up(reader, &inside, has_copies)
+    }
+
+    /// Searches the run for each of these sorted postings, and returns the offset of the first one
+    /// that it lacks, or whose copy is wrong.
+    fn look_up(
+        &self,
+        reader: RunReader<'_>,
+        wanted: &[&Wanted<'_>],
+        has_copies: bool,
+    ) -> IndexResult<Option<u64>> {
         let passes = reader.compactions()?;
         let (mut page, mut page_end, mut next) = (CheckedPage::default(), None, 0);
-        for (key, posting, copy) in wanted.iter().filter(|(_, posting, _)| is_inside(posting)) {
+        for (key, posting, copy) in wanted.iter().copied() {
             // A later pass may have removed events that the block still had.
-            let is_newer =
-                passes.get(&posting.segment.into()).is_some_and(|at| *at > self.position);
-            if is_newer || key.is(KeyKind::Field) && !key.is_of_other_field(&lacking) {
+            if passes.get(&posting.segment.into()).is_some_and(|at| *at > self.position) {
                 continue;
             }
             let place = (*key, posting.first_offset);

@@ -102,16 +102,25 @@ impl SegmentIndex {
         })
     }
 
-    /// The segments that hold these offsets of a stream; `None` if the index cannot tell.
-    pub(crate) fn segments_with(&self, stream_id: u64, offsets: Range<u64>) -> Option<Vec<u64>> {
+    /// The segments that hold these offsets of a stream; `None` if the index cannot tell. `near`
+    /// keeps the last page, which is likely to have the next range of an expiry too.
+    pub(crate) fn segments_with(
+        &self,
+        stream_id: u64,
+        offsets: Range<u64>,
+        near: &mut Option<BlockPage>,
+    ) -> Option<Vec<u64>> {
         let (mut segments, mut offset) = (Vec::new(), offsets.start);
         while offset < offsets.end {
-            let page = self.page_of(stream_id, offset).ok()??;
-            let wanted = page.blocks.iter().skip_while(|block| block.end_offset() <= offset);
-            let wanted = wanted.take_while(|block| block.first_offset < offsets.end);
+            if !near.as_ref().is_some_and(|page| page.holds(stream_id, offset)) {
+                *near = self.page_of(stream_id, offset).ok()?;
+            }
+            let blocks = near.as_ref()?.blocks();
+            let later = &blocks[blocks.partition_point(|block| block.end_offset() <= offset)..];
+            let wanted = later.iter().take_while(|block| block.first_offset < offsets.end);
             segments.extend(wanted.map(|block| u64::from(block.segment)));
             segments.dedup();
-            offset = page.blocks.last()?.end_offset();
+            offset = blocks.last()?.end_offset();
         }
         Some(segments)
     }

@@ -71,6 +71,18 @@ impl RunBuilder {
         location: BlockLocation,
         is_sparse: bool,
     ) {
+        self.add_parsed((header, bytes), location, is_sparse, || StoredBlock::parse(bytes).ok());
+    }
+
+    /// The same for a caller that may have parsed the block already. Blocks without keys of their
+    /// own are not parsed.
+    pub(crate) fn add_parsed<'a>(
+        &mut self,
+        (header, bytes): (&BlockHeader, &[u8]),
+        location: BlockLocation,
+        is_sparse: bool,
+        parse: impl FnOnce() -> Option<StoredBlock<'a>>,
+    ) {
         let (hasher, block, stream_id) = (self.hasher, self.blocks.len() as u32, header.stream_id);
         self.blocks.push((stream_id, location));
         let mut add = |major, detail| self.keys.push(BlockKey { major, detail, block });
@@ -88,7 +100,7 @@ impl RunBuilder {
             }
             return;
         }
-        let listed = StoredBlock::parse(bytes).ok().and_then(|stored| {
+        let listed = parse().and_then(|stored| {
             for field in fields {
                 let id = field.id();
                 visit_field_keys(field, &stored, |key, event| add(hasher.field(id, key), event))?;

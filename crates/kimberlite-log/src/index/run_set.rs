@@ -50,6 +50,10 @@ impl RunRoot {
         RunRoot { directories, first_pages, parts }
     }
 
+    pub(super) fn page_count(&self) -> usize {
+        self.first_pages[self.directories.len()]
+    }
+
     /// The last directory of each file, which ends that file's pages.
     fn ends(&self) -> impl Iterator<Item = PartRef> {
         self.parts.iter().map(|part| self.directories[part.end - 1].part)

@@ -6,6 +6,7 @@ use kimberlite_engine::{EngineOptions, Storage};
 use kimberlite_log::FaultyDisk;
 use kimberlite_wire::*;
 
+use super::rule_races;
 use super::site::*;
 use crate::gated_disk::{GatedDisk, work_of};
 use crate::state::names;
@@ -35,6 +36,28 @@ fn daily_expiry_completes_no_segments() {
         site.pass_hours(24);
     }
     assert_eq!(names(&site.disk, "segment-"), segments);
+}
+
+/// Kept events are scattered over compacted segments, which are read in chunks of 64 KiB. A later
+/// expiry reads each chunk a few times, not once for each of these events.
+#[test] // slow
+fn kept_events_share_the_reads_of_their_chunks() {
+    const EVENTS: usize = 9_000;
+    const OUTLINE_BYTES: usize = 128;
+    let site = rule_races::site();
+    let stream = site.stream("s");
+    let others = Vec::from_iter((1..30).map(|number| format!("p{number}"))).join(" ");
+    (0..EVENTS / 30).for_each(|_| site.visit(stream, &format!("held {others}")));
+    site.hold(0, "held");
+    site.policy(expiring("s", 1));
+    site.pass_hours(2);
+    assert_eq!(site.expire().unwrap().kept, EVENTS as u64 / 30);
+    site.compact();
+
+    site.visit(stream, &others);
+    site.pass_hours(2);
+    let later = work_of(|| assert_eq!(site.expire().unwrap().expired, 29));
+    assert!(later.read_bytes < 4 * EVENTS * OUTLINE_BYTES, "{later:?}");
 }
 
 /// A subscription with notices reads no ledger records if none of its streams has had a removal.

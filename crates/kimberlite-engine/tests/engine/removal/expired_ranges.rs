@@ -20,7 +20,7 @@ pub fn large_site() -> Site {
     open_large(FaultyDisk::new(1), Arc::new(ManualClock(START_NS.into())))
 }
 
-fn open_large(disk: FaultyDisk, clock: Arc<ManualClock>) -> Site {
+pub fn open_large(disk: FaultyDisk, clock: Arc<ManualClock>) -> Site {
     let storage = Storage::Disk(Arc::new(disk.clone()));
     let engine = Engine::open(EngineOptions { storage, clock: clock.clone(), ..small() }).unwrap();
     engine.ensure_tenant(1).unwrap();

@@ -2,6 +2,7 @@
 //! so only the marks can tell a shortened history from a whole one.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,13 +10,16 @@ use std::sync::atomic::Ordering;
 use kimberlite_log::{CommittedEntries, FaultyDisk, ReadOnlyLog, RestoredLog};
 use kimberlite_wire::*;
 
+use super::expired_ranges::open_large;
 use super::requests::{reapply, reopened};
 use super::rule_races;
 use super::site::*;
 use super::stale_writes::write;
 use super::stored::{fixture, open_directory, save};
+use crate::commands::{decided, part, state};
 use crate::damage::flip;
 use crate::gated_disk::after_each_read;
+use crate::sql_index::Random;
 use crate::state::names;
 use crate::support::*;
 
@@ -227,7 +231,7 @@ fn damage_leaves_an_expiry_without_marks() {
 }
 
 /// The first entries of a database's log, which may already be compacted.
-fn restored_to(site: &Site, position: u64) -> Site {
+fn log_until(site: &Site, position: u64) -> FaultyDisk {
     let log = ReadOnlyLog::open(Arc::new(site.disk.duplicate())).unwrap();
     let reader = CommittedEntries::from(log.reader.clone());
     let disk = FaultyDisk::new(2);
@@ -239,7 +243,7 @@ fn restored_to(site: &Site, position: u64) -> Site {
         next += entries.len() as u64;
     }
     restored.finish().unwrap();
-    site.on(disk)
+    disk
 }
 
 /// A restore that repeats two expiries has their marks, whether or not it can read their events.
@@ -259,7 +263,7 @@ fn a_restore_repeats_the_marks() {
         if is_compacted {
             site.compact();
         }
-        let restored = restored_to(&site, position);
+        let restored = site.on(log_until(&site, position));
         assert_eq!(restored.engine.is_complete(), !is_compacted);
         assert_eq!(restored.engine.position(), position);
         reapply(&site, &restored, true);
@@ -268,6 +272,69 @@ fn a_restore_repeats_the_marks() {
         for restored in reopened(&restored) {
             assert_eq!(shortened(&restored, "a b c d late"), "a b c", "{is_compacted}");
         }
+    }
+}
+
+/// Checks the marks of some subjects. `history` has the subject of each of the stream's events, all
+/// of which are summaries.
+fn assert_marks(site: &Site, history: &[String], subjects: &[String]) {
+    let ids = site.text("SELECT group_concat(id) FROM s");
+    let retained = BTreeSet::from_iter(ids.split(',').map(|id| id.parse::<usize>().unwrap()));
+    for subject in subjects {
+        let own = (0..history.len()).filter(|offset| history[*offset] == *subject);
+        let (kept, lost): (Vec<usize>, Vec<usize>) = own.partition(|it| retained.contains(it));
+        let is_marked = !shortened(site, subject).is_empty();
+        assert_eq!(is_marked, !kept.is_empty() && !lost.is_empty(), "{kept:?} and {lost:?}");
+        let expected = match kept.last() {
+            None => "",
+            newest if newest < lost.last() => "expired",
+            Some(_) => "S",
+        };
+        assert_eq!(state(site, part(subject)), expected, "{kept:?} and {lost:?}");
+    }
+}
+
+/// The steps of an expiry with many ranges share one search for survivors. Any step may be the last
+/// that commits, so the marks are right after each.
+#[test] // slow
+fn steps_share_their_search_for_survivors() {
+    const RANGES: usize = 9_000;
+    let site = rule_races::site();
+    let stream = site.packed_stream("s");
+    // This event is too long for a copy in the index, or for a read to pass over it.
+    site.write(stream, &[event("held", &format!("<oldest>{:5000}", ""))]);
+    let mut history = vec!["held".to_string()];
+    let mut append = |subjects: &[&str]| {
+        site.write(stream, &Vec::from_iter(subjects.iter().map(|it| decided("S").subject(*it))));
+        history.extend(subjects.iter().map(|it| it.to_string()));
+    };
+    let mut random = Random(1);
+    let mut subject = || format!("p{}", random.below(6_000));
+    for _ in 0..RANGES {
+        append(&[&subject()]);
+        append(&["held", &subject()]);
+    }
+    site.hold(0, "held");
+    site.policy(expiring("s", 1));
+    site.pass_hours(2);
+    (0..2_000).for_each(|_| append(&[&subject()]));
+
+    let reads = Rc::new(Cell::new(0));
+    let counted = reads.clone();
+    let count = move |bytes: &[u8]| {
+        counted.set(counted.get() + usize::from(contains(bytes, b"<oldest>")));
+    };
+    assert_eq!(after_each_read(count, || site.expire()).unwrap().expired, RANGES as u64);
+    // One search finds the held events, and one the survivors.
+    assert_eq!(reads.get(), 2);
+
+    let sample = Vec::from_iter((0..200).map(|number| format!("p{number}")));
+    let steps = site.query("SELECT DISTINCT position FROM _removals").unwrap();
+    assert_eq!(steps.len(), 3);
+    for step in steps {
+        let Value::Int64(position) = step[0] else { panic!("not a position: {step:?}") };
+        let restored = open_large(log_until(&site, position as u64), site.clock.clone());
+        assert_marks(&restored, &history, &sample);
     }
 }
 

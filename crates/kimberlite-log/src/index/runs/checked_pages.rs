@@ -6,7 +6,7 @@ use super::reader::{PageAt, RunReader};
 use crate::format::file_names;
 use crate::format::run::KEY_END;
 use crate::format::run_key::RunKey;
-use crate::format::run_page::{RunPosting, keys_in, postings_of_page};
+use crate::format::run_page::{RunPosting, copy_ranges_of, keys_in};
 use crate::index::rebuild::IndexResult;
 use crate::index::segment_index::SegmentIndex;
 
@@ -24,18 +24,22 @@ impl RunReader<'_> {
         let before = at.number.checked_sub(1).map(|number| self.page_at(number)).transpose()?;
         let mut reached = before.flatten().map_or((RunKey::default(), KEY_END), |it| it.entry.last);
         let (page, mut is_ordered) = (self.read(at.entry.part)?, true);
+        let mut copy_ranges = copy_ranges_of(&page);
+        let mut postings = Vec::new();
         for (number, list) in keys_in(&page, RunKey::default()).enumerate() {
             let (key, continues) = (list.key, number == 0 && reached.1 != KEY_END);
             is_ordered &= if continues { key == reached.0 } else { key > reached.0 };
-            is_ordered &= list.clone().next().is_some();
-            for posting in list {
-                is_ordered &= reached <= (key, posting.first_offset)
-                    && self.run.id.segments().contains(&posting.segment.into());
-                reached = (key, posting.end_offset());
+            let earlier = postings.len();
+            for (location, copy) in list.zip(&mut copy_ranges) {
+                is_ordered &= reached <= (key, location.first_offset)
+                    && self.run.id.segments().contains(&location.segment.into());
+                reached = (key, location.end_offset());
+                postings.push(RunPosting { key, location, copy });
             }
+            is_ordered &= postings.len() > earlier;
         }
         let ends_there = [reached, (reached.0, KEY_END)].contains(&at.entry.last);
-        let (postings, copies) = (Vec::from_iter(postings_of_page(&page)), self.copies(&page)?);
+        let copies = self.copies(&page)?;
         let has_all = postings.last().is_some_and(|last| last.copy.end == copies.len());
         Ok((is_ordered && ends_there && has_all).then_some(CheckedPage { postings, copies }))
     }

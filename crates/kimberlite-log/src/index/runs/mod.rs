@@ -12,6 +12,7 @@
 mod changed_parts;
 pub(super) mod checked_pages;
 mod copies;
+pub(super) mod listing_sums;
 mod maintenance;
 mod merge;
 pub(super) mod reader;
