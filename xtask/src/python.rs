@@ -132,7 +132,8 @@ fn check_coverage(root: &Path) -> Result<(), String> {
 }
 
 /// Each directory with settings for Ruff, and the arguments that select its files.
-const RUFF_PROJECTS: [(&str, &str); 4] = [
+const RUFF_PROJECTS: [(&str, &str); 5] = [
+    ("benches/features", "--config=pyproject.toml . ../everyday.py"),
     ("sdks/python", "--config=pyproject.toml . ../../examples/python ../../packaging"),
     ("integrations/postgresql", "."),
     ("reliability/comparison", ". --config=pyproject.toml ../clients/relayed.py"),
@@ -178,6 +179,8 @@ pub fn lint(root: &Path) -> Result<(), String> {
         python.current_dir(root.join("reliability/comparison"));
         run(python.arg("-m").args(arguments.split(' ')))?;
     }
+    println!("--- benches/features: mypy");
+    run(plain(root)?.args(["-m", "mypy"]).current_dir(root.join("benches/features")))?;
     if tests_check_coverage() { Ok(()) } else { check_coverage(root) }
 }
 
