@@ -1,10 +1,13 @@
 //! Reads CloudEvents in JSON, one after the other or in arrays. Only one of them is in memory at a
 //! time, however long an array is.
 
+use std::collections::BTreeMap;
+
 use kimberlite::NewEvent;
 use kimberlite::core::from_cloud_event;
 use kimberlite::core::import::{ExportedEvent, JsonScanner, identify};
 use memchr::memchr;
+use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::MAX_LINE_BYTES;
@@ -12,6 +15,31 @@ use super::file_event::FileEvent;
 use super::text::PreparedInput;
 use crate::failure::{CliResult, Failure};
 use crate::output::cloud_events::without_origin;
+
+/// Whether JSON text starts with a whole CloudEvent, which may be the first element of an array.
+pub(super) fn starts_with_cloud_event(json: &[u8]) -> bool {
+    let json = json.trim_ascii_start();
+    let mut first = serde_json::Deserializer::from_slice(json.strip_prefix(b"[").unwrap_or(json));
+    BTreeMap::<String, IgnoredAny>::deserialize(&mut first)
+        .is_ok_and(|members| members.contains_key("specversion"))
+}
+
+/// Refuses CloudEvents that are not one per line, in an input that is read as JSON lines. The
+/// errors for other JSON would name only `--records`, which imports no attributes.
+pub(super) fn check_lines(input: &PreparedInput) -> CliResult<()> {
+    let head = input.head.trim_ascii_start();
+    let line = head.split(|byte| matches!(byte, b'\n' | b'\r')).next().unwrap_or_default();
+    let is_array = head.starts_with(b"[");
+    if !starts_with_cloud_event(head) || !is_array && starts_with_cloud_event(line) {
+        return Ok(());
+    }
+    let path = if is_array { "$[*]" } else { "$" };
+    let message = format!("{} has CloudEvents, but not one per line", input.name);
+    Err(Failure::usage(message).hint(format!(
+        "--format cloudevents imports them with their attributes; --records '{path}' stores each \
+         one whole, as data"
+    )))
+}
 
 /// What the text between two CloudEvents had last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use kimberlite::system_event_type::{ERASED, PLACEHOLDER};
 use kimberlite::{NewEvent, limit};
 use kimberlite_wire::text::TextEncoding;
 
-use super::cloud_events::CloudEvents;
+use super::cloud_events::{self, CloudEvents};
 use super::csv::TableReader;
 use super::documents::Document;
 use super::encoding::Encoding;
@@ -315,7 +315,12 @@ impl EventReader {
             let name = &self.input.name;
             let is_guessed =
                 self.settings.format.is_none() && self.format == EventFileFormat::Exported;
-            if is_guessed && self.input.head.starts_with(CLOUD_EVENT_START) {
+            // A long first event does not fit into the head.
+            let head = &self.input.head;
+            if is_guessed
+                && (head.starts_with(CLOUD_EVENT_START)
+                    || cloud_events::starts_with_cloud_event(head))
+            {
                 return Some(format!(
                     "{name}: each CloudEvent is stored whole, as data\n  --format cloudevents \
                      imports its attributes; --format ndjson keeps it whole without this note"
@@ -606,6 +611,9 @@ fn format_of(input: &PreparedInput, source: &Source, settings: &ReadSettings) ->
 /// Refuses a file whose lines are parts of a document.
 fn check_lines(input: &PreparedInput, source: &Source, format: EventFileFormat) -> CliResult<()> {
     let is_import = format == EventFileFormat::Exported;
+    if is_import {
+        cloud_events::check_lines(input)?;
+    }
     let has_lines = matches!(format, EventFileFormat::Lines | EventFileFormat::Json) || is_import;
     let document = Document::over_lines(&input.head, input.head_is_all);
     let is_file = matches!(source, Source::File(_));

@@ -246,6 +246,31 @@ fn cloud_events_both_ways() {
     assert_refused(&run(&home, "read s --source urn:x"), 2, "--format cloudevents");
 }
 
+/// Without `--format`, the error or the note for CloudEvents in any layout names that option.
+#[test]
+fn cloud_events_ask_for_their_format() {
+    let home = Home::new();
+    let event = json!({"id": "a", "source": "/s", "specversion": "1.0", "type": "t"});
+    for (text, path) in [
+        (format!("[{event},{event}]"), "'$[*]'"),
+        (format!("[\n{event:#}\n]\n"), "'$[*]'"),
+        (format!("{event:#}\n"), "'$'"),
+    ] {
+        home.write("in", text);
+        let ran = run(&home, "import s in --dry-run");
+        assert_refused(&ran, 2, "--format cloudevents");
+        assert_refused(&ran, 2, path);
+    }
+    let line = r#"{"id":"a","source":"/s","specversion":"1.0","type":"t"}"#;
+    for (n, (text, has_note)) in
+        [(line.to_string(), true), (format!(r#"{{"wrapped":{line}}}"#), false)].iter().enumerate()
+    {
+        home.write(&format!("{n}.json"), format!("{text}\n"));
+        let ran = run(&home, &format!("import s{n} {n}.json --create non-phi"));
+        assert_eq!((ran.code, ran.err.contains("--format cloudevents")), (0, *has_note), "{text}");
+    }
+}
+
 /// A mistake anywhere in a file is named by its line, and nothing is written.
 #[test]
 fn bad_cloud_events_name_their_line() {
