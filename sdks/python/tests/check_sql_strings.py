@@ -285,6 +285,34 @@ def test_orders_are_postgresqls_or_errors(strings: Strings) -> None:
     assert answered > 300
 
 
+# Expressions on text that both systems have. PostgreSQL needs a cast where branches differ.
+ON_TEXT = [(it, it) for it in ["{}", "lower({})", "trim({})", "substr('p/' || {}, 3)", "{} || ''"]]
+ON_TEXT += [(it, it) for it in ["coalesce({}, '')", "nullif({}, 'x')", "concat({}, '')"]]
+ON_TEXT += [("coalesce({}, 0)", "coalesce({}, 0::text)"), ("max({}, '')", "greatest({}, '')")]
+ON_TEXT += [("(SELECT {} UNION SELECT 0 WHERE 0)", "(SELECT {} UNION SELECT '0' WHERE false)")]
+
+
+def test_text_equals_a_number_only_as_text(strings: Strings) -> None:
+    """The result is that of PostgreSQL for the number's digits, or the numbers are in doubt."""
+    found_rows = 0
+    for (ours, theirs), column in itertools.product(ON_TEXT, ["subject", "declared"]):
+        for string in strings.numbers:
+            number = strings.random.choice([string.number or 3, 3])
+            digits = format(Decimal(number).normalize(), "f")
+            operand = strings.random.choice([digits, f"(SELECT {digits})"])
+            call = f"{ours.format(column)} = {operand}"
+            found = strings.ours(call, string)
+            if isinstance(found, KimberliteError):
+                is_respelled = string.number is not None and string.text != digits
+                lost_digits = "." in digits and operand != digits
+                assert is_respelled or lost_digits, f"{call} of {string.text!r}: {found}"
+                continue
+            text = theirs.format(f"'{string.text}'::text")
+            assert found == strings.theirs(f"{text} = '{digits}'"), f"{call} of {string.text!r}"
+            found_rows += found
+    assert found_rows > 0
+
+
 def test_errors_name_the_event(strings: Strings) -> None:
     for route, string, is_valid in strings.draw(False):
         if not is_valid and route != ":x":

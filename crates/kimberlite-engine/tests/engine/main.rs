@@ -77,6 +77,7 @@ mod sql_strict;
 mod sql_subjects;
 mod sql_support;
 mod sql_tables;
+mod sql_text;
 mod sql_time_index;
 mod sql_time_notations;
 mod sql_times;

@@ -35,7 +35,7 @@ const CONDITIONS: [&str; 34] = [
     "stream >= $n AND stream < $n",
     "stream > $n COLLATE NOCASE",
     "stream <= $n COLLATE RTRIM",
-    "stream < (SELECT max(id) FROM _streams)",
+    "stream < (SELECT CAST(max(id) AS TEXT) FROM _streams)",
     "(stream, id) > ($n, 1)",
     "(stream, id) IN (SELECT stream, max(id) FROM _events GROUP BY 1)",
     "subject = $s",

@@ -244,7 +244,7 @@ fn text_is_compared_as_text() {
         ("'20260131' IN (trim(a), a || '')", 1),
         ("CAST(a AS TEXT) >= '2026-01-31T00:00+01:00'", 2),
         ("substr(a, 1, 10) = lower(a)", 3),
-        ("substr(a, 6, 2) = 1", 2),
+        ("try_number(substr(a, 6, 2)) = 1", 2),
         ("EXISTS (SELECT 1 FROM v b WHERE b.a || '' = v.a AND b.a = '2026-01-31')", 1),
     ] {
         assert_eq!(

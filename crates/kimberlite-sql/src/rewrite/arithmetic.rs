@@ -127,7 +127,9 @@ pub(super) fn negated(call: &mut Call<'_>) -> Result<Operand> {
     let is_integer = own.is_integer && own.value.abs() < 9e18;
     let negated = Constant { value: -own.value, is_integer, form: TimeForm::Other, ..own };
     let (is_constant, exact) = (inner.is_constant, inner.exact.map(Decimal::negated));
-    Ok(Operand { is_constant, exact, ..Operand::new(call.sql(), Type::Constant(negated)) })
+    let spelling = inner.spelling.as_ref().map(|digits| Sql::from("'-'").infix("||", digits));
+    let result = Operand::new(call.sql(), Type::Constant(negated));
+    Ok(Operand { is_constant, exact, spelling, ..result })
 }
 
 /// `+` and `-` with a timestamp or a duration. If seconds meet nanoseconds, the result has

@@ -98,7 +98,8 @@ impl Target {
             }
             Type::TimeOrUntyped(unit) => Type::Time(Role::Timestamp, unit),
             own @ (Type::Real | Type::Date) => own,
-            _ if branch.is_from_text() => Type::Text,
+            Type::Label if !branch.is_declared => Type::Label,
+            Type::Label | Type::Text => Type::Text,
             _ if branch.column_type() == Some(ColumnType::Integer) => Type::Integer,
             // A constant has no type of its own that it could impose.
             Type::Constant(_) => return None,
@@ -114,13 +115,14 @@ impl Target {
     /// A type outranks those that convert to it.
     fn rank(&self) -> (u8, bool) {
         let rank = match self.value_type {
-            Type::Text => 0,
-            Type::Number | Type::Whole => 1,
-            Type::Integer => 2,
-            Type::Real => 3,
-            Type::Date => 4,
-            Type::Time(_, Unit::Seconds) => 5,
-            _ => 6,
+            Type::Label => 0,
+            Type::Text => 1,
+            Type::Number | Type::Whole => 2,
+            Type::Integer => 3,
+            Type::Real => 4,
+            Type::Date => 5,
+            Type::Time(_, Unit::Seconds) => 6,
+            _ => 7,
         };
         (rank, self.is_declared)
     }
@@ -131,14 +133,7 @@ impl Target {
         match self.value_type {
             Type::Time(_, unit) => self.time(branch, unit, is_ranked),
             Type::Date => self.date(branch, is_ranked),
-            // An attribute keeps its type, so that its index applies to a compound query.
-            Type::Text if branch.value_type == Type::Label && self.is_declared => {
-                Some(Operand { is_declared: true, ..branch.clone() })
-            }
-            Type::Text if branch.string.is_some() || branch.is_text() => {
-                Some(self.relabeled(branch.clone()))
-            }
-            Type::Text => (is_ranked && is_untyped(branch)).then(|| self.converted(branch)),
+            Type::Label | Type::Text => self.text(branch, is_ranked),
             Type::Number if branch.string.is_some() => self.number(branch, is_ranked),
             Type::Number if branch.may_be_no_number() && branch.value_type != Type::Blob => {
                 Some(Operand::new(call!("kimberlite_number", branch.unquoted()), Type::Untyped))
@@ -160,6 +155,23 @@ impl Target {
 
     fn constant(&self, sql: Sql) -> Operand {
         self.relabeled(Operand { sql, is_constant: true, ..Operand::default() })
+    }
+
+    fn text(&self, branch: &Operand, is_ranked: bool) -> Option<Operand> {
+        // An attribute keeps its type, so that its index applies to a compound query.
+        if branch.value_type == Type::Label {
+            return Some(Operand { is_declared: self.is_declared, ..branch.clone() });
+        } else if branch.string.is_some() {
+            return Some(self.relabeled(branch.clone()));
+        }
+        let text = if branch.is_text() {
+            self.relabeled(branch.clone())
+        } else if is_ranked && is_untyped(branch) {
+            self.converted(branch)
+        } else {
+            return None;
+        };
+        Some(Operand { value_type: Type::Text, ..text })
     }
 
     fn time(&self, branch: &Operand, unit: Unit, is_ranked: bool) -> Option<Operand> {

@@ -85,12 +85,15 @@ pub(super) fn scaled(call: &mut Call<'_>) -> Result<Operand> {
     Ok(direct(call)?.scaled_like(&call.arguments))
 }
 
-/// Like [`direct`], for a function that reads numbers as strings, as `replace(x, '.', ',')` does.
+/// Like [`scaled`], for a function that reads numbers as strings, as `replace(x, '.', ',')` does.
+/// The text of an attribute or a column stays text in its result.
 pub(super) fn textual(call: &mut Call<'_>) -> Result<Operand> {
     let text = |it: &Operand| it.digits.written.as_ref().map_or(it.sql.clone(), |w| w.cast("TEXT"));
     let write = || call.sql_with(call.name, call.arguments.iter().map(text).collect());
     let digits = Digits::from(call.arguments.iter().map(|it| &it.digits), write);
-    Ok(Operand { digits, ..scaled(call)? })
+    let has_text = call.arguments.iter().any(|it| it.value_type.has_text());
+    let value_type = if has_text { Type::TextOrUntyped } else { Type::Untyped };
+    Ok(Operand { value_type, digits, ..scaled(call)? })
 }
 
 /// `left || right` is text if a part is, unless it may build a time, as `day || ' ' || clock` does.
@@ -101,7 +104,7 @@ pub(super) fn concatenation(call: &mut Call<'_>) -> Result<Operand> {
     let may_be_time =
         matches!(right.string.as_deref(), Some(" " | "T")) || is_chain && !left.is_from_text();
     let is_text = (left.is_from_text() || right.is_from_text()) && !may_be_time;
-    let value_type = if is_text { Type::Text } else { Type::Untyped };
+    let value_type = if is_text { Type::Text } else { result.value_type };
     Ok(Operand { value_type, scale: None, ..result })
 }
 

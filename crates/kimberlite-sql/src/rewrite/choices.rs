@@ -5,11 +5,14 @@ use kimberlite_value::Scalar;
 use super::branches::{Choice, is_untyped, unify};
 use super::bytes;
 use super::call::Call;
+use super::coercion::{coerce, may_have_booleans};
 use super::decimals;
 use super::labels;
 use super::operand::{Operand, trees};
 use super::strict;
+use super::types::Type;
 use crate::errors::Result;
+use crate::interface::Comparison::Equal;
 use crate::tree::{Sql, call};
 
 /// Converts the arguments at the indexes that `is_branch` selects to one type, and chooses one.
@@ -62,6 +65,12 @@ pub(super) fn unless(call: &mut Call<'_>) -> Result<Operand> {
         let tests = Vec::from_iter(pairs.iter().map(test));
         list[0] = call!("iif", Sql::balanced(&tests, "OR"), "NULL", &value.sql);
     } else if let [value, marker] = &call.arguments[..]
+        && (needs_conversion(value, marker) || needs_conversion(marker, value))
+    {
+        let has_booleans = may_have_booleans(value, marker);
+        let is_equal = coerce(value, Equal, marker)?.condition(Equal, has_booleans);
+        list[0] = call!("iif", is_equal, "NULL", &value.sql);
+    } else if let [value, marker] = &call.arguments[..]
         && is_numeric_marker(value, marker)
     {
         list[0] = call!("kimberlite_unless", &value.sql, &marker.sql);
@@ -76,6 +85,15 @@ pub(super) fn unless(call: &mut Call<'_>) -> Result<Operand> {
         value => call!("iif", sql.infix("IS", "NULL"), "NULL", value.written()),
     };
     Ok(Operand::one_of(sql.clone(), call.arguments.iter().take(1), write))
+}
+
+/// Whether `nullif` compares text with what may be a number, which SQLite would never find equal.
+fn needs_conversion(text: &Operand, other: &Operand) -> bool {
+    let its = other.value_type;
+    let is_json_value = other.sources.has_json && is_untyped(other);
+    text.value_type.has_text()
+        && text.string.is_none()
+        && (its.is_plain_number() || its == Type::StoredInteger || is_json_value)
 }
 
 /// Whether `nullif` compares an untyped value with a constant such as -999 or '-999'. SQLite would

@@ -2,6 +2,9 @@
 //!
 //! A typed operand, such as a time or an attribute, converts the other one, which keeps the
 //! comparison usable for indexes. Otherwise, [`Scalar::compare`] decides for each row.
+//!
+//! Text is an operand whose type [has text](Type::has_text). It equals a number only as that is
+//! written, and the query fails where the number that it spells may be meant instead.
 
 use kimberlite_value::{
     ColumnType, NANOS_PER_DAY, ParsedTime, Scalar, TimeError, TimeForm, TimePrecision, TimeScale,
@@ -11,11 +14,11 @@ use kimberlite_value::{
 use super::arithmetic::unless_date;
 use super::decimals;
 use super::operand::Operand;
-use super::strict::{for_equality, is_boolean_word};
+use super::strict::{UNMISTAKEN, for_equality, is_boolean_word};
 use super::types::{Role, Type, Unit};
 use crate::errors::Result;
 use crate::interface::Comparison;
-use crate::tree::{Sql, call};
+use crate::tree::{Sql, call, sql};
 
 const USE_TIME: &str = "write '2026-01-31', '2026-01-31T12:00:00Z' or datetime('now', '-7 days')";
 
@@ -35,6 +38,27 @@ pub(super) struct Pair {
     pub(super) method: Method,
 }
 
+impl Pair {
+    /// The SQL that compares them. Ordering comparisons by value need `kimberlite_rank` instead.
+    pub(super) fn condition(&self, comparison: Comparison, has_booleans: bool) -> Sql {
+        let Pair { left, right, method } = self;
+        let symbol = comparison.symbol();
+        let by_value = |name: &'static str| {
+            if has_booleans { call!(name, left, right) } else { call!(name, left, right, "0") }
+        };
+        let between = |last: &i128| sql!("({} BETWEEN {} AND {})", left, right, *last);
+        match (method, comparison) {
+            (Method::Direct, _) => left.infix(symbol, right),
+            (Method::ByValue, Comparison::Is | Comparison::IsNot) => {
+                by_value("kimberlite_is").infix(symbol, "1")
+            }
+            (Method::ByValue, _) => by_value("kimberlite_order").infix(symbol, "0"),
+            (Method::Range(last), Comparison::Equal) => between(last),
+            (Method::Range(last), _) => between(last).infix(symbol, "1"),
+        }
+    }
+}
+
 fn direct(left: impl Into<Sql>, right: impl Into<Sql>) -> Pair {
     Pair { left: left.into(), right: right.into(), method: Method::Direct }
 }
@@ -42,17 +66,35 @@ fn direct(left: impl Into<Sql>, right: impl Into<Sql>) -> Pair {
 /// Of two operands, the one with the higher precedence converts the other.
 fn precedence(operand: &Operand) -> u8 {
     match operand.value_type {
-        Type::Null => 9,
+        Type::Null => 10,
         _ if operand.is_constant || operand.string.is_some() => 0,
-        own if own.instant().is_some() => 8,
-        Type::StoredInteger => 7,
-        Type::Blob => 6,
-        Type::Label => 5,
-        Type::JulianDay | Type::TimeDigits => 4,
-        Type::Date | Type::DateTime | Type::Clock | Type::Json => 3,
-        Type::Text => 2,
+        own if own.instant().is_some() => 9,
+        Type::StoredInteger => 8,
+        Type::Blob => 7,
+        Type::Label => 6,
+        Type::JulianDay | Type::TimeDigits => 5,
+        Type::Date | Type::DateTime | Type::Clock | Type::Json => 4,
+        Type::Text => 3,
+        Type::TextOrUntyped => 2,
         _ => 1,
     }
+}
+
+/// Whether the left operand converts the right one. Stored text does not become a number to equal
+/// an `id`, except in `id IN (…)`, which needs the index of `id`.
+fn converts_right(left: &Operand, comparison: Comparison, right: &Operand) -> bool {
+    if comparison.is_equality() && is_text_and_id(left, right) {
+        true
+    } else if comparison.is_equality() && is_text_and_id(right, left) {
+        comparison == Comparison::Equal
+    } else {
+        precedence(left) >= precedence(right)
+    }
+}
+
+/// Whether the operands are stored text and a table's integer column. Each may have an index.
+pub(super) fn is_text_and_id(text: &Operand, id: &Operand) -> bool {
+    text.is_stored_text() && id.value_type == Type::StoredInteger
 }
 
 pub(super) fn coerce(left: &Operand, comparison: Comparison, right: &Operand) -> Result<Pair> {
@@ -70,7 +112,7 @@ pub(super) fn coerce(left: &Operand, comparison: Comparison, right: &Operand) ->
     {
         return Ok(direct(left.in_unit(Unit::Nanos).sql, right.in_unit(Unit::Nanos).sql));
     }
-    let pair = if precedence(left) >= precedence(right) {
+    let pair = if converts_right(left, comparison, right) {
         convert(left, comparison, right)?
     } else {
         match convert(right, comparison.mirrored(), left)? {
@@ -84,9 +126,8 @@ pub(super) fn coerce(left: &Operand, comparison: Comparison, right: &Operand) ->
 /// Whether the strings `true` and `false` equal 1 and 0 when these operands are compared by value.
 /// They do unless an operand is known to be a number, or is JSON text, which spells its booleans.
 pub(super) fn may_have_booleans(left: &Operand, right: &Operand) -> bool {
-    let is_boolean = |it: &Operand| it.value_type == Type::Boolean || it.is_boolean_parameter;
     let is_untyped = |it: &Operand| !it.value_type.is_numeric() && it.value_type != Type::Json;
-    is_boolean(left) || is_boolean(right) || is_untyped(left) && is_untyped(right)
+    left.is_boolean() || right.is_boolean() || is_untyped(left) && is_untyped(right)
 }
 
 /// Applies the operands' collation, for a comparison that SQLite does not make itself.
@@ -108,12 +149,70 @@ fn cast(operand: &Operand, target: &'static str) -> Sql {
     }
 }
 
+/// Compares text with a number or an untyped value. Returns `None` if the general rules apply.
+fn with_text(text: &Operand, comparison: Comparison, other: &Operand) -> Option<Pair> {
+    if !text.value_type.has_text() || other.string.is_some() {
+        None
+    } else if comparison.is_equality() {
+        equate_text(text, other)
+    } else {
+        order_text(text, other)
+    }
+}
+
+fn equate_text(text: &Operand, other: &Operand) -> Option<Pair> {
+    let its = other.value_type;
+    let is_mixed = text.value_type == Type::TextOrUntyped;
+    let by_value = |left, right| Pair { left, right, method: Method::ByValue };
+    let is_number = its.is_plain_number() || its == Type::StoredInteger;
+    if other.is_boolean() {
+        // Text may have a boolean as its word or as its digit.
+        return Some(by_value(text.sql.clone(), other.sql.clone()));
+    } else if its.is_open() && is_mixed {
+        // By value, two strings can be equal as times, but never as numbers.
+        return Some(by_value(cast(text, "TEXT"), other.as_written()));
+    } else if its.is_open() {
+        return Some(direct(&text.sql, other.as_written()));
+    } else if !is_number || other.time_scale().is_some() && !its.is_whole() {
+        return None;
+    }
+    // Stored text is a code, so 007 is simply not 7. A column can also hold amounts, though, and
+    // a function may have cut a number out of a code.
+    let may_be_amount = text.value_type == Type::Text && other.is_constant && !its.is_whole();
+    let checked = if text.is_stored_text() && !may_be_amount {
+        text.sql.clone()
+    } else if other.is_constant {
+        call!(UNMISTAKEN, &text.sql, other.as_written())
+    } else {
+        call!(UNMISTAKEN, &text.sql)
+    };
+    Some(if is_mixed {
+        by_value(checked, other.without_reals(unrounded(other)))
+    } else {
+        direct(checked, other.as_written())
+    })
+}
+
+/// An attribute converts a number to a string, and computed text an untyped value. Either may be
+/// meant as a number instead, so both orders must agree.
+fn order_text(text: &Operand, other: &Operand) -> Option<Pair> {
+    let is_in_doubt = match text.value_type {
+        _ if text.is_declared => false,
+        Type::Label => other.value_type.is_plain_number() && other.declared_type.is_empty(),
+        Type::Text => other.value_type.is_open() && !other.is_text(),
+        _ => false,
+    };
+    is_in_doubt.then(|| {
+        let checked = call!("kimberlite_in_order", &text.sql, &other.sql);
+        direct(text.collated(checked), cast(other, "TEXT"))
+    })
+}
+
 fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<Pair> {
     let string = other.string.as_deref();
     let (own, its) = (typed.value_type, other.value_type);
     let is_date = other.time().is_some() || its.formatter().is_some();
     let has_dash = string.is_some_and(|text| text.contains('-'));
-    let is_text_column = typed.column_type() == Some(ColumnType::Text);
     let is_ordering = !comparison.is_equality();
     let is_spelled = other.may_be_no_number() && !other.sources.has_bytes;
     let as_number = |it: &Operand| it.checked().cast("NUMERIC");
@@ -121,6 +220,8 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
     let by_value = |right: Sql| Pair { method: Method::ByValue, ..direct(&typed.sql, right) };
     if let Some(unit) = own.instant() {
         return to_time(typed, unit, comparison, other);
+    } else if let Some(pair) = with_text(typed, comparison, other) {
+        return Ok(pair);
     } else if own.is_open()
         && own != Type::Text
         && let Some(pair) = to_local_time(typed, comparison, other)
@@ -138,32 +239,21 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
         (Type::StoredInteger, _) if !is_date && is_ordering && is_spelled => {
             direct(&typed.sql, as_number(other))
         }
+        (Type::StoredInteger, _) if its.has_text() => {
+            direct(&typed.sql, call!(UNMISTAKEN, &other.sql))
+        }
         (Type::StoredInteger, _) if !is_date => unchanged(),
         (Type::Blob, _) if is_ordering && its.is_numeric() => direct(as_number(typed), &other.sql),
         (Type::Blob, _) if !typed.is_constant => direct(cast(typed, "BLOB"), cast(other, "BLOB")),
         (_, Type::Blob) if own.is_numeric() || typed.is_constant => unchanged(),
         (_, Type::Blob) => direct(&typed.sql, cast(other, "TEXT")),
         (Type::Label, _) if its == Type::Label || string.is_some() => unchanged(),
-        // A CAST to a number makes SQLite convert the attribute instead.
-        (Type::Label, _) if its.is_plain_number() && !other.declared_type.is_empty() => {
-            if is_ordering {
-                direct(typed.checked(), &other.sql)
-            } else {
-                unchanged()
-            }
-        }
-        (Type::Label, _) => {
-            direct(&typed.sql, other.spelling.clone().unwrap_or_else(|| cast(other, "TEXT")))
-        }
-        (Type::Text, _) if string.is_some() => unchanged(),
-        (Type::Text, _) if its.is_open() => direct(&typed.sql, cast(other, "TEXT")),
-        (Type::Text, _) if is_text_column && its.is_plain_number() && !comparison.is_equality() => {
+        _ if typed.is_stored_text() && its.is_plain_number() && is_ordering => {
             Pair { left: call!("kimberlite_number", &typed.sql), ..by_value(unrounded(other)) }
         }
-        // The code 0416 is not 416.
-        (Type::Text, _) if is_text_column && its.is_whole() => {
-            direct(&typed.sql, cast(other, "TEXT"))
-        }
+        (Type::Label, _) => direct(&typed.sql, cast(other, "TEXT")),
+        (Type::Text, _) if string.is_some() => unchanged(),
+        (Type::Text, _) if its.is_open() => direct(&typed.sql, cast(other, "TEXT")),
         (Type::JulianDay | Type::TimeDigits, _) if is_date => {
             let advice = "compare timestamp itself, or date(timestamp)";
             let problem = "is a time in a different format from";

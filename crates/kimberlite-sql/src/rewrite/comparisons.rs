@@ -9,7 +9,7 @@ use sqlite3_parser::ast::Expr;
 use super::branches::{Choice, sort_key, unify};
 use super::bytes;
 use super::coercion::{
-    Method, Pair, coerce, collated, is_date_prefix, may_have_booleans, whole_day,
+    Method, Pair, coerce, collated, is_date_prefix, is_text_and_id, may_have_booleans, whole_day,
 };
 use super::expressions::unparenthesized;
 use super::field_indexes::keeps_key;
@@ -23,22 +23,6 @@ use crate::interface::Comparison::{self, *};
 use crate::interface::SortType;
 use crate::planner::MAX_ALTERNATIVES;
 use crate::tree::{Compared, Membership, Shape, Sortable, Sought, Sql, Trait, call, sql};
-
-fn condition(pair: &Pair, comparison: Comparison, has_booleans: bool) -> Sql {
-    let Pair { left, right, method } = pair;
-    let symbol = comparison.symbol();
-    let by_value = |name: &'static str| {
-        if has_booleans { call!(name, left, right) } else { call!(name, left, right, "0") }
-    };
-    let between = |last: &i128| sql!("({} BETWEEN {} AND {})", left, right, *last);
-    match (method, comparison) {
-        (Method::Direct, _) => left.infix(symbol, right),
-        (Method::ByValue, Is | IsNot) => by_value("kimberlite_is").infix(symbol, "1"),
-        (Method::ByValue, _) => by_value("kimberlite_order").infix(symbol, "0"),
-        (Method::Range(last), Equal) => between(last),
-        (Method::Range(last), _) => between(last).infix(symbol, "1"),
-    }
-}
 
 /// How the items of a list are compared.
 #[derive(Clone, Copy, PartialEq)]
@@ -96,6 +80,10 @@ impl<'a> Rewriter<'a> {
             && let Some(pairs) = bytes::alternatives(left, right)?
         {
             return self.compare_each(pairs.iter().map(|[a, b]| (a, b)), comparison, ["OR", "AND"]);
+        } else if comparison == Equal && is_text_and_id(left, right) {
+            return self.equals_id(left, right);
+        } else if comparison == Equal && is_text_and_id(right, left) {
+            return self.equals_id(right, left);
         }
         let pair = self.pair(left, comparison, right)?;
         if let Some(range) = self.day_range(left, comparison, right) {
@@ -104,14 +92,14 @@ impl<'a> Rewriter<'a> {
         let is_direct = pair.method == Method::Direct;
         let has_booleans = may_have_booleans(left, right);
         let mut sql = match pair.method {
-            Method::Range(_) => return Ok(condition(&pair, comparison, false)),
+            Method::Range(_) => return Ok(pair.condition(comparison, false)),
             Method::ByValue if !comparison.is_equality() => {
                 let has_date_prefix = is_date_prefix(left) || is_date_prefix(right);
                 let checks = strict::rank_checks(left, right, has_date_prefix).bits();
                 let order = call!("kimberlite_rank", &pair.left, &pair.right, checks);
                 order.infix(comparison.symbol(), "0")
             }
-            _ => condition(&pair, comparison, has_booleans),
+            _ => pair.condition(comparison, has_booleans),
         };
         if comparison == Equal {
             self.note_seek(&mut sql, left, &pair.left, Sought::Values(vec![pair.right.clone()]));
@@ -132,6 +120,14 @@ impl<'a> Rewriter<'a> {
         sql.meaning_mut().compared =
             Some(Compared { sides, operands, comparison, is_direct, is_by_value, sortable, order });
         Ok(sql)
+    }
+
+    /// `text = id`. Either index can serve SQLite's own test, for which `007` is also 7.
+    fn equals_id(&mut self, text: &Operand, id: &Operand) -> Result<Sql> {
+        let untyped = Operand { value_type: Type::Untyped, ..text.clone() };
+        let as_numbers = self.compare(&untyped, Equal, id)?;
+        let as_strings = text.sql.within(Shape::Bare).infix("=", id.as_written());
+        Ok(as_numbers.infix("AND", as_strings))
     }
 
     /// Joins tests for equality with the first operator, and tests for inequality with the second.
@@ -202,6 +198,12 @@ impl<'a> Rewriter<'a> {
         if is_one_day && value.value_type.instant().is_some() {
             return Err(whole_day(&value, &low));
         } else if value.is_volatile() {
+            let are_numbers = [&low, &high].iter().all(|it| it.value_type.is_plain_number());
+            let value = if are_numbers && value.may_be_no_number() {
+                Operand::new(value.checked().cast("NUMERIC"), Type::Number)
+            } else {
+                value
+            };
             let (low, high) =
                 (self.pair(&value, GreaterOrEqual, &low)?, self.pair(&value, LessOrEqual, &high)?);
             let value = if value.decimal_type().is_some() { low.left } else { value.sql };
@@ -289,7 +291,12 @@ impl<'a> Rewriter<'a> {
             }
             self.note_plain_string(&left, &item);
             self.note_sought_string(&left, &item);
-            let pair = self.pair(&value, Equal, &item)?;
+            // Text is checked once for all integers of a long list, instead of once for each.
+            let is_shared = count > MAX_ALTERNATIVES
+                && left.value_type.has_text()
+                && item.value_type.is_whole();
+            let any_integer = is_shared.then(|| Operand { is_constant: false, ..item.clone() });
+            let pair = self.pair(&value, Equal, any_integer.as_ref().unwrap_or(&item))?;
             sought.take_if(|_| !keeps_key(&left, &pair.left));
             sought.iter_mut().for_each(|values| values.push(pair.right.clone()));
             if count <= MAX_ALTERNATIVES && !matches!(pair.method, Method::Range(_)) {
@@ -298,6 +305,7 @@ impl<'a> Rewriter<'a> {
             }
             // In a list, SQLite ignores the affinity and collation of the items.
             let is_plain = item.explicit_collation.is_none()
+                && matches!(item.column_collation, None | Some("BINARY"))
                 && (item.is_constant
                     || pair.method == Method::Direct
                         && (!item.value_type.is_numeric() || left.value_type.is_numeric()));
@@ -310,7 +318,7 @@ impl<'a> Rewriter<'a> {
                 };
                 add_to_list(&mut lists, (pair.left, search), vec![pair.right]);
             } else {
-                terms.push(condition(&pair, Equal, has_booleans));
+                terms.push(pair.condition(Equal, has_booleans));
             }
         }
         for ((left, search), values) in lists {
@@ -379,7 +387,7 @@ impl<'a> Rewriter<'a> {
             let mut pair = self.pair(field, Equal, column)?;
             has_booleans |= pair.method == Method::ByValue && may_have_booleans(field, column);
             if let Method::Range(_) = pair.method {
-                let right = condition(&pair, Equal, false);
+                let right = pair.condition(Equal, false);
                 pair = Pair { left: "1".into(), right, method: Method::Direct };
             }
             if let Some(name) = column.explicit_collation {

@@ -147,10 +147,12 @@ impl<'a> Rewriter<'a> {
             }),
             Expr::Collate(inner, name) => {
                 let name = self.collation_name(name)?;
-                self.expr(inner).map(|inner| {
-                    let sql = inner.sql.within(Shape::Collate(name)).within(Shape::Row);
-                    Operand { sql, explicit_collation: Some(name), data_of: None, ..inner }
-                })
+                let mut inner = self.expr(inner)?;
+                // A comparison with text uses the written form in place of the value.
+                for sql in inner.digits.written.iter_mut().chain([&mut inner.sql]) {
+                    *sql = sql.within(Shape::Collate(name)).within(Shape::Row);
+                }
+                Ok(Operand { explicit_collation: Some(name), data_of: None, ..inner })
             }
             Expr::Cast { expr, type_name } => self.cast(expr, type_name.as_ref()),
             Expr::Case { base, when_then_pairs, else_expr } => {
@@ -276,7 +278,7 @@ impl<'a> Rewriter<'a> {
             labels,
             is_ordered: string.as_ref().is_some_and(is_ordered),
         }));
-        let sources = Sources { has_json: false, has_bytes: value_type == Type::Blob };
+        let sources = Sources { has_bytes: value_type == Type::Blob, ..Sources::default() };
         let mut constant = Operand { spelling, ..Operand::new(sql, value_type) };
         constant.is_boolean_parameter =
             matches!(token.constant().value(self.params), Value::Bool(_));
@@ -318,7 +320,7 @@ impl<'a> Rewriter<'a> {
         let mut result = self.apply(&mut call)?;
         if let (Operator::ArrowRightShift, [json, path]) = (operator, &call.arguments[..]) {
             result.field = self.indexed_field(json, path);
-            result.json = Some(json.sql.infix("->", &path.sql));
+            result.json_path.clone_from(&path.string);
             result.sql = self.table_path(json, path, false).unwrap_or(result.sql);
             result.digits = self.field_digits(json, path, keeps_digits);
         }
@@ -403,7 +405,7 @@ impl<'a> Rewriter<'a> {
         inner.sources.has_json &= declared_type != "BLOB";
         Ok(Operand {
             declared_type,
-            json: inner.json.filter(|_| declared_type == "TEXT"),
+            json_path: inner.json_path.filter(|_| declared_type == "TEXT"),
             column_collation: inner.column_collation,
             field,
             digits,
@@ -455,6 +457,7 @@ fn cast_type(inner: &Operand, to: &str) -> Type {
         ("BLOB", ..) => Type::Blob,
         ("TEXT", _, Some(_)) => Type::TimeDigits,
         ("TEXT", ..) if inner.is_from_text() => Type::Text,
+        ("TEXT", Type::TextOrUntyped, _) => Type::TextOrUntyped,
         ("TEXT", ..) => Type::Untyped,
         (.., Some(unit)) => Type::Time(Role::Numeric { is_integer }, unit),
         (_, own @ Type::Periods(..), _) => own,

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::operand::Operand;
 use super::state::Rewriter;
-use super::strict::{DISTINGUISHED, WORDED};
+use super::strict::{DISTINGUISHED, UNMISTAKEN, WORDED};
 use crate::tree::{ColumnInfo, IndexedField, Seek, Shape, Sought, Sql, sql};
 
 impl Rewriter<'_> {
@@ -66,9 +66,10 @@ impl Rewriter<'_> {
 /// Whether a comparison uses an operand as it is, or converts it in a way that keeps its key.
 pub(super) fn keeps_key(operand: &Operand, compared: &Sql) -> bool {
     let sql = &operand.sql;
-    let is_harmless =
-        matches!(compared.function(), Some("kimberlite_certain" | WORDED | DISTINGUISHED))
-            || *compared.shape() == Shape::Cast("TEXT");
+    let is_harmless = matches!(
+        compared.function(),
+        Some("kimberlite_certain" | UNMISTAKEN | WORDED | DISTINGUISHED)
+    ) || *compared.shape() == Shape::Cast("TEXT");
     // A boolean has the key of its word, and a real that of its digits.
     let is_own = |it: &Sql| it == sql || Some(it) == operand.digits.written.as_ref();
     is_own(compared) || is_harmless && is_own(&compared.children()[0])

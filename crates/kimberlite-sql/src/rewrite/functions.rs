@@ -22,7 +22,9 @@ impl<'a> Rewriter<'a> {
         let mut sources = Sources::of(&call.arguments);
         sources.has_json |= is_one_of(call.name, "-> ->> json_extract jsonb_extract");
         sources.has_json &= !is_one_of(call.name, "unbase64 unhex");
-        let result = Operand { sources, ..signatures::resolve(call)? };
+        let mut result = signatures::resolve(call)?;
+        // Only a function that returns one of its arguments passes a real on.
+        result.sources = Sources { has_real: result.sources.has_real, ..sources };
         // Some implementations repeat an argument.
         self.charge(result.sql.size().saturating_sub(before))?;
         Ok(result)
@@ -71,7 +73,7 @@ impl<'a> Rewriter<'a> {
             && path.string.iter().any(|path| path.starts_with('$'))
         {
             result.field = self.indexed_field(json, path);
-            result.json = Some(json.sql.infix("->", &path.sql));
+            result.json_path.clone_from(&path.string);
             result.digits = self.field_digits(json, path, keeps_digits);
         }
         Ok(Operand { has_constant_arguments, label: format!("{name}(…)"), ..result })

@@ -43,15 +43,25 @@ pub(super) fn forms(value: &Operand, item: &Operand) -> Option<(Sql, Vec<Sql>)> 
 /// Prepares an operand for a comparison in which either side may be one of these parameters.
 pub(super) fn resolved(operand: &Operand, comparison: Comparison, all: &[Labeled]) -> Operand {
     let Some(value) = strings(operand) else { return operand.clone() };
+    let stays_text = comparison.is_equality() && operand.value_type.has_text();
+    let value_of = |labeled: &Labeled| {
+        let own = parameter(labeled.parameter);
+        if stays_text { own.cast("TEXT") } else { own }
+    };
     let sql = if comparison.is_equality() || all.iter().all(|it| it.is_ordered) {
         let branches = all.iter().flat_map(|it| {
-            it.labels().map(|label| sql!("WHEN {} THEN {}", label, parameter(it.parameter)))
+            it.labels().map(move |label| sql!("WHEN {} THEN {}", label, value_of(it)))
         });
         sql!("(CASE {} {} ELSE {} END)", &value, Sql::list(" ", Vec::from_iter(branches)), &value)
     } else {
         call!("kimberlite_ordinal", value)
     };
-    Operand { label: operand.label.clone(), at: operand.at, ..Operand::new(sql, Type::Untyped) }
+    let mut result = Operand::new(sql, Type::Untyped);
+    if stays_text {
+        result.value_type = operand.value_type;
+        result.is_declared = operand.is_declared;
+    }
+    Operand { label: operand.label.clone(), at: operand.at, ..result }
 }
 
 impl Rewriter<'_> {

@@ -52,8 +52,7 @@ impl Column {
 
     /// Whether it is an attribute of events, whose value may differ from that of an alias.
     fn is_attribute_other_than(&self, alias: &Operand) -> bool {
-        let path = alias.json.as_ref().and_then(|json| json.children().last()?.as_literal());
-        let field = path.map(|path| path.trim_matches('\'').trim_start_matches("$."));
+        let field = alias.json_path.as_deref().map(|path| path.trim_start_matches("$."));
         match &*self.stream {
             "_streams" | "_access" => false,
             // These columns repeat the records' JSON fields.

@@ -51,8 +51,8 @@ pub(super) struct Operand {
     pub(super) paths_of: Option<Sql>,
     /// For the `data` of tables, also through subqueries, their names in lower case.
     pub(super) data_of: Option<Rc<[String]>>,
-    /// For `x ->> path`, the same field as JSON text.
-    pub(super) json: Option<Sql>,
+    /// For `x ->> path`, the path if it is a constant.
+    pub(super) json_path: Option<String>,
     /// Set if it has the key of an indexed JSON field.
     pub(super) field: Option<IndexedField>,
     /// The column `X_ns`, if this operand is the time column `X` or `date(X)`. Comparisons use it
@@ -79,13 +79,16 @@ pub(super) struct Sources {
     pub(super) has_json: bool,
     /// A blob that is a parameter or a literal.
     pub(super) has_bytes: bool,
+    /// A real that no longer has the digits with which it was written.
+    pub(super) has_real: bool,
 }
 
 impl Sources {
     pub(super) fn of<'a>(inputs: impl IntoIterator<Item = &'a Operand>) -> Sources {
-        inputs.into_iter().fold(Sources::default(), |all, Operand { sources, .. }| Sources {
-            has_json: all.has_json || sources.has_json,
-            has_bytes: all.has_bytes || sources.has_bytes,
+        inputs.into_iter().fold(Sources::default(), |all, input| Sources {
+            has_json: all.has_json || input.sources.has_json,
+            has_bytes: all.has_bytes || input.sources.has_bytes,
+            has_real: all.has_real || input.may_be_real(),
         })
     }
 }
@@ -174,14 +177,32 @@ impl Operand {
         self.value_type.column_type().filter(|_| self.is_declared)
     }
 
-    /// Whether it is a view's `text` column, or a string that is computed from one.
+    /// Whether it is an attribute or a view's `text` column, or a string that is computed from one.
     pub(super) fn is_from_text(&self) -> bool {
-        self.value_type == Type::Text || self.value_type == Type::Label && self.is_declared
+        matches!(self.value_type, Type::Text | Type::Label)
+    }
+
+    /// Whether it is an unchanged value of an attribute or a view's `text` column.
+    pub(super) fn is_stored_text(&self) -> bool {
+        self.value_type == Type::Label || self.value_type == Type::Text && self.is_declared
+    }
+
+    /// Whether some row could hold a real, other than a JSON number that can keep its digits.
+    pub(super) fn may_be_real(&self) -> bool {
+        match self.value_type {
+            own if own.is_numeric() => !own.is_whole() && self.declared_type != "INTEGER",
+            _ => self.sources.has_real && !self.is_text(),
+        }
+    }
+
+    /// Whether its values 1 and 0 are known to stand for `true` and `false`.
+    pub(super) fn is_boolean(&self) -> bool {
+        self.value_type == Type::Boolean || self.is_boolean_parameter
     }
 
     /// Whether it is a column or a CAST whose values are strings.
     pub(super) fn is_text(&self) -> bool {
-        matches!(self.value_type, Type::Text | Type::Label) || self.declared_type == "TEXT"
+        self.is_from_text() || self.declared_type == "TEXT"
     }
 
     /// Whether it is a string that begins with a date.

@@ -262,6 +262,7 @@ impl<'a> Rewriter<'a> {
                 Some(need) => comparable(&value.written(), need, collation),
                 None => value.written(),
             };
+            value.sources.has_real |= is_compared && matches!(need, Some(Need::Value(_)));
             value.nanos.take_if(|_| is_compared);
             if !keeps_duplicates {
                 value.forget_index();
@@ -708,7 +709,8 @@ fn recursive_columns(first: &Arm, has_digits: bool) -> Vec<Column> {
             None => {
                 let mut digits = own.digits.clone();
                 digits.written = (has_digits && !column.is_hidden).then(|| sql.clone());
-                Operand { digits, ..Operand::new(sql, Type::Untyped).scaled_like([own]) }
+                let value_type = own.value_type.or(Type::Untyped);
+                Operand { digits, ..Operand::new(sql, value_type).scaled_like([own]) }
             }
         };
         let value = Operand { sources: own.sources, ..value };

@@ -79,6 +79,7 @@ const EXACT: Gives = Derived("decimal; real if an operand is real");
 const DECIMAL: Gives = Derived("decimal");
 const TIME: Gives = Derived("timestamp or duration");
 const BRANCH: Gives = Derived("the common type of its branches");
+const STRING: Gives = Derived("mixed if an argument is text or mixed; otherwise untyped");
 const SAME_UNIT: Gives = InUnit(Role::TimestampOrDuration);
 
 const OPERATORS: &[Row] = &[
@@ -139,10 +140,10 @@ const SCALARS: &[Row] = &[
     row("substr substring", &[Blob, Number], Is(Type::Blob), direct),
     row("substr substring", &[Timestamp, Number], Is(Type::TimeDigits), scaled),
     row("substr substring", &[Text, Number], Is(Type::Text), textual),
-    row("substr substring", &[Any, Number], UNTYPED, textual),
+    row("substr substring", &[Any, Number], STRING, textual),
     row("lower ltrim replace rtrim trim upper", &[Text, Any], Is(Type::Text), textual),
-    row("concat concat_ws lower ltrim replace rtrim trim upper", &[Any], UNTYPED, textual),
-    row("format printf", &[Any], UNTYPED, decimals::formatted),
+    row("concat concat_ws lower ltrim replace rtrim trim upper", &[Any], STRING, textual),
+    row("format printf", &[Any], STRING, decimals::formatted),
     row("instr length octet_length", &[Any], INTEGER, direct),
     row("parse_time quote typeof unistr_quote", &[Decimal, Any], UNTYPED, decimals::as_returned),
     row("glob hex like quote soundex subtype typeof unicode", &[Any], UNTYPED, direct),
@@ -194,7 +195,7 @@ const AGGREGATES: &[Row] = &[
     row("median stddev stddev_pop stddev_samp", &[Number], NUMBER, scaled),
     row("percentile percentile_cont percentile_disc", &[Number], NUMBER, scaled),
     row("var_pop var_samp variance", &[Number], NUMBER, direct),
-    row("group_concat string_agg", &[Any], UNTYPED, textual),
+    row("group_concat string_agg", &[Any], STRING, textual),
     row("json_group_array json_group_object", &[Any], UNTYPED, json),
     row("jsonb_group_array jsonb_group_object", &[Any], UNTYPED, json),
 ];

@@ -15,6 +15,8 @@ use crate::interface::RankChecks;
 use crate::tree::{Sql, call};
 
 const NUMERIC: &str = "kimberlite_numeric";
+const INTEGRAL: &str = "kimberlite_integral";
+pub(super) const UNMISTAKEN: &str = "kimberlite_unmistaken";
 pub(super) const WORDED: &str = "kimberlite_worded";
 pub(super) const DISTINGUISHED: &str = "kimberlite_distinguished";
 
@@ -43,6 +45,23 @@ impl Operand {
             return call!(NUMERIC, self.spelling(), "1");
         }
         self.sql.clone()
+    }
+
+    /// Makes `sql`, which stands for it in a test for equality with text, fail for a real whose
+    /// written digits are unknown: 250.1 may have been the code 250.10.
+    pub(super) fn without_reals(&self, sql: Sql) -> Sql {
+        // A parameter has only the digits that its caller has passed.
+        let is_supplied = self.is_constant || !self.labeled.is_empty();
+        if self.may_be_real() && !is_supplied { self.collated(call!(INTEGRAL, sql)) } else { sql }
+    }
+
+    /// The string that text must be to equal it.
+    pub(super) fn as_written(&self) -> Sql {
+        match &self.spelling {
+            Some(digits) => digits.clone(),
+            None if self.declared_type == "TEXT" => self.sql.clone(),
+            None => self.without_reals(self.sql.clone()).cast("TEXT"),
+        }
     }
 
     /// The digits that JSON text holds, or any other value as it is.
@@ -105,7 +124,7 @@ pub(super) fn summed(call: &mut Call<'_>) -> Result<Operand> {
 pub(super) fn check_extreme(call: &Call<'_>, result: &mut Operand) {
     let values = &call.arguments;
     let is_json_value = |it: &Operand| it.sources.has_json && !it.is_text();
-    let is_in_doubt = matches!(result.value_type, Type::Untyped | Type::Json)
+    let is_in_doubt = matches!(result.value_type, Type::Untyped | Type::TextOrUntyped | Type::Json)
         && values.iter().any(|it| is_json_value(it) || it.value_type.is_numeric())
         && values.iter().any(Operand::may_be_ranked_as_text)
         && !values.iter().any(Operand::is_volatile);
@@ -174,8 +193,8 @@ pub(super) fn for_equality(value: &Operand, other: &Operand) -> Option<Operand> 
         return Some(prepared);
     }
     let written = value.written();
-    if matches!(other.value_type, Type::Label | Type::Text) {
-        prepared.sql = value.collated(written.cast("TEXT"));
+    if value.value_type.has_text() || other.value_type.has_text() {
+        prepared.sql = value.collated(value.without_reals(written).cast("TEXT"));
         prepared.declared_type = "TEXT";
     } else {
         // The other operand may be a boolean too, which the comparison gets as 1 or 0.

@@ -101,7 +101,7 @@ impl<'a> Rewriter<'a> {
             let has_paths = name == "data" && schema.contains("kimberlite_0");
             let value = Operand {
                 declared_type,
-                sources: Sources { has_json: schema == JSON_SCHEMA, has_bytes: false },
+                sources: Sources { has_json: schema == JSON_SCHEMA, ..Sources::default() },
                 nanos: nanos_sql.map(Sql::from),
                 column_collation: Some("BINARY"),
                 table_column: Some(name),

@@ -29,10 +29,12 @@ pub(super) enum Type {
     JulianDay,
     /// A timestamp in some rows, and a value such as a JSON field in others.
     TimeOrUntyped(Unit),
-    /// A string attribute, such as `subject`.
+    /// A string attribute, such as `subject`, or a choice among attributes and string constants.
     Label,
-    /// A view's `text` column, or a string that is computed from one.
+    /// A view's `text` column, or a string that is computed from one or from an attribute.
     Text,
+    /// Text in some rows and another value in others, or text that may have been built as a time.
+    TextOrUntyped,
     /// Unix time as a string.
     TimeDigits,
     /// The strings that the functions `date`, `datetime` and `time` return.
@@ -174,7 +176,12 @@ impl Type {
 
     /// Whether its values can be strings of any form, such as the digits of a JSON number.
     pub(super) fn is_open(self) -> bool {
-        matches!(self, Untyped | TimeOrUntyped(_) | Text)
+        matches!(self, Untyped | TimeOrUntyped(_) | Text | TextOrUntyped)
+    }
+
+    /// Whether it comes from an attribute or a `text` column, at least in some rows.
+    pub(super) fn has_text(self) -> bool {
+        matches!(self, Label | Text | TextOrUntyped)
     }
 
     /// What a constant would mean as a time.
@@ -198,6 +205,7 @@ impl Type {
             () if self.is_integer() && other.is_integer() => Integer,
             () if self.is_whole() && other.is_whole() => Whole,
             () if self.is_numeric() && other.is_numeric() => Number,
+            () if self.has_text() || other.has_text() => TextOrUntyped,
             () => Untyped,
         })
     }

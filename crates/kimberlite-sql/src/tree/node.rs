@@ -9,7 +9,7 @@ use crate::interface::{Comparison, Index, SortType};
 pub(crate) const TRIED: &str = "kimberlite_tried";
 
 /// The functions that fail for some values.
-const FALLIBLE: [&str; 16] = [
+const FALLIBLE: [&str; 18] = [
     "kimberlite_boolean",
     "kimberlite_certain",
     "kimberlite_convert",
@@ -17,12 +17,14 @@ const FALLIBLE: [&str; 16] = [
     "kimberlite_decimal",
     "kimberlite_decimal_key",
     "kimberlite_extreme",
+    "kimberlite_in_order",
     "kimberlite_not_date",
     "kimberlite_number",
     "kimberlite_ordinal",
     "kimberlite_rank",
     "kimberlite_time",
     "kimberlite_to_decimal",
+    "kimberlite_unmistaken",
     "parse_duration",
     "parse_time",
     "unbase64",

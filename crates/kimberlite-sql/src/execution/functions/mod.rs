@@ -37,6 +37,7 @@ mod strict;
 mod sums;
 #[allow(unsafe_code)]
 mod text;
+mod text_and_numbers;
 mod text_search;
 mod time_format;
 #[allow(unsafe_code)]

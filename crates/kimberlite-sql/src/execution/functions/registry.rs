@@ -9,7 +9,7 @@ use rusqlite::ffi;
 use super::call::FunctionDefinition;
 use super::{
     compare, convert, decimals, encodings, json, json_patch, lookups, math, percentile, ranking,
-    strict, sums, text, times, variance, written,
+    strict, sums, text, text_and_numbers, times, variance, written,
 };
 use crate::execution::running::QueryState;
 
@@ -91,6 +91,7 @@ pub(crate) unsafe fn register_called(
         .chain(convert::CHECKS)
         .chain(ranking::FUNCTIONS)
         .chain(strict::FUNCTIONS)
+        .chain(text_and_numbers::FUNCTIONS)
         .map(|function| (function, PLAIN))
         .chain(compare::TRIAL_FUNCTIONS.iter().map(|function| (function, ffi::SQLITE_UTF8)))
         .filter(|(function, _)| is_called(function.name));
