@@ -319,18 +319,18 @@ fn searches_cross_pages_and_windows() {
     assert_eq!(code(ids(&ours, "subject = 'p/500'")), ErrorCode::Corruption);
 }
 
-/// Rows in lists compare by the collation and affinity of their right side, and a list that is too
+/// Rows in lists compare as text, by the collation of their right side, and a list that is too
 /// long for the index is still obeyed.
 #[test]
 fn lists_that_the_index_cannot_take() {
     let ours = writer(&memory());
     let visits = ours.stream("visits");
-    for subject in ["07", "a", "p/20000"] {
+    for subject in ["07", "a", "p/20000", "7"] {
         append(&ours, visits, &[NewEvent::new([0; 40_000]).event_type("t").subject(subject)]);
     }
     let numbers = "WITH RECURSIVE n(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n LIMIT 30000)";
     for (condition, expected) in [
-        ("(type, subject) IN (SELECT 't', CAST(7 AS INTEGER))", 0),
+        ("(type, subject) IN (SELECT 't', CAST(7 AS INTEGER))", 3),
         ("((type, subject)) IN (SELECT 't', 'A' COLLATE NOCASE)", 1),
         (&format!("subject IN ({numbers} SELECT 'p/' || n FROM n)"), 2),
     ] {

@@ -163,6 +163,9 @@ impl Target {
             return Some(Operand { is_declared: self.is_declared, ..branch.clone() });
         } else if branch.string.is_some() {
             return Some(self.relabeled(branch.clone()));
+        } else if self.value_type == Type::Label && is_untyped(branch) {
+            // Either value may be meant as a number, which `min` and `max` check in each row.
+            return Some(branch.clone());
         }
         let text = if branch.is_text() {
             self.relabeled(branch.clone())

@@ -9,7 +9,7 @@ use crate::interface::{Comparison, Index, SortType};
 pub(crate) const TRIED: &str = "kimberlite_tried";
 
 /// The functions that fail for some values.
-const FALLIBLE: [&str; 18] = [
+const FALLIBLE: [&str; 19] = [
     "kimberlite_boolean",
     "kimberlite_certain",
     "kimberlite_convert",
@@ -18,6 +18,7 @@ const FALLIBLE: [&str; 18] = [
     "kimberlite_decimal_key",
     "kimberlite_extreme",
     "kimberlite_in_order",
+    "kimberlite_integral",
     "kimberlite_not_date",
     "kimberlite_number",
     "kimberlite_ordinal",
