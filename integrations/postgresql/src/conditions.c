@@ -190,7 +190,8 @@ static Binding bind_date(Statement *statement, DateADT date) {
 }
 
 // Binds a JSON array of every remote value that PostgreSQL may show as one of the strings.
-static Binding bind_spellings(Statement *statement, const Datum *values, int count) {
+static Binding bind_spellings(Statement *statement, const Column *column, const Datum *values,
+                              int count) {
   StringInfoData list;
   initStringInfo(&list);
   for (int i = 0; i < count; i++) {
@@ -199,10 +200,12 @@ static Binding bind_spellings(Statement *statement, const Datum *values, int cou
     if (string[0] == '{' || string[0] == '[' || strstr(string, "Infinity")) return NOT_SENT;
     appendStringInfoChar(&list, i == 0 ? '[' : ',');
     escape_json(&list, string);
+    // Kimberlite has rounded a long number that the event spells with an exponent. In a column that
+    // also has bytes, the real 7.0 equals only a real, although PostgreSQL shows it as 7.
+    bool may_be_real = strlen(string) > EXACT_DIGITS || column->remote_type == REMOTE_UNTYPED;
     if (strcmp(string, "true") == 0 || strcmp(string, "false") == 0) {
       appendStringInfo(&list, ",%s", string);
-    } else if (strlen(string) > EXACT_DIGITS && IsValidJsonNumber(string, (int)strlen(string))) {
-      // If the event spells it with an exponent, Kimberlite has rounded it.
+    } else if (may_be_real && IsValidJsonNumber(string, (int)strlen(string))) {
       appendStringInfo(&list, ",%s%s", string, strpbrk(string, ".eE") ? "" : ".0");
     }
   }
@@ -217,7 +220,7 @@ static Binding bind_values(Statement *statement, const Condition *condition, con
   if (count == 0) return MATCHES_NOTHING;
   if (count > MAX_LIST_VALUES || list_length(statement->params) + count > MAX_PARAMS)
     return NOT_SENT;
-  if (!condition->is_exact) return bind_spellings(statement, values, count);
+  if (!condition->is_exact) return bind_spellings(statement, column, values, count);
   if (is_time(column)) return bind_times(statement, condition, DatumGetInt64(values[0]));
   if (column->type == DATEOID) return bind_date(statement, DatumGetDateADT(values[0]));
   for (int i = 0; i < count; i++) {

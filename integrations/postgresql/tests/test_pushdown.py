@@ -171,6 +171,34 @@ def test_generated_queries_match_local_tables(box: Sandbox, seed: int) -> None:
         assert with_rows > 40
 
 
+def test_computed_columns_find_each_of_their_values(box: Sandbox) -> None:
+    """A column may mix text with other values, or spell a JSON value in its own way."""
+    fields = ["true", "false", "1", "7", "7.0", "1.50", "1e2", "1e30", '"007"', '"true"']
+    subjects = ["7", "007", "true", "1.50"]
+    events = [NewEvent(f'{{"k": {field}}}'.encode()) for field in fields]
+    box.append("things", *events, *(NewEvent(b"{}", subject=subject) for subject in subjects))
+    expressions = {
+        "with_field": "coalesce(subject, data ->> 'k')",
+        "with_real": "coalesce(subject, id / 2.0)",
+        "with_both": "iif(id = 3, 2.50, coalesce(subject, data ->> 'k'))",
+        "with_bytes": "iif(id < 0, data, data ->> 'k')",
+        "joined": "concat(subject, data ->> 'k')",
+        "lowered": "lower(data ->> 'k')",
+        "spelled": "CAST(data ->> 'k' AS TEXT)",
+    }
+    results = ", ".join(f"{expression} AS {name}" for name, expression in expressions.items())
+    box.client.create_view("computed", f"SELECT id, {results} FROM things")
+    box.import_tables()
+    box.db.execute("CREATE TABLE local_computed AS SELECT * FROM computed")
+    for name in expressions:
+        assert box.remote_sql(f"SELECT id FROM computed WHERE {name} = '7'")[0].endswith(LIST)
+        stored = f"SELECT DISTINCT {name} FROM local_computed WHERE {name} NOTNULL"
+        for value in column(box.db, stored):
+            sql = f"SELECT id FROM @ WHERE {name} = '{value}' ORDER BY id + 0"
+            expected = column(box.db, sql.replace("@", "local_computed"))
+            assert column(box.db, sql.replace("@", "computed")) == expected, sql
+
+
 def test_times_agree_at_every_boundary(box: Sandbox) -> None:
     instants = [epoch + ns for epoch in EPOCHS[:2] for ns in NANOSECONDS]
     box.append("times", *(NewEvent(b"1", time_ns=ns) for ns in instants))

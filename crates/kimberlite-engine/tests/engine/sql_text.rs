@@ -135,6 +135,27 @@ fn json_values_equal_text_as_they_are_written() {
     fails(&admin, recursive, "try_number(x)");
 }
 
+/// The PostgreSQL wrapper finds a value by the string that it has shown for it.
+#[test]
+fn mixed_values_other_than_text_are_compared_by_content() {
+    let admin = database();
+    let listed = |value: &str, table: &str, list: &str| {
+        format!(
+            "SELECT id FROM (SELECT id, {value} AS x FROM {table}) \
+             WHERE x IN (SELECT value FROM json_each('{list}')) ORDER BY 1"
+        )
+    };
+    for value in ["coalesce(subject, data ->> 'x')", "coalesce(subject, data ->> 'x', 2.0)"] {
+        for (list, ids) in [(r#"["1"]"#, "2"), (r#"["true"]"#, "2"), (r#"["250.1", "7"]"#, "0,1")] {
+            finds(&admin, &listed(value, "fields", list), ids);
+        }
+        finds(&admin, &listed(value, "codes", r#"["7", 7.0, 250.10]"#), "0,3");
+    }
+    for value in ["coalesce(subject, id / 2.0)", "coalesce(subject, data ->> 'none', id / 2.0)"] {
+        finds(&admin, &listed(value, "fields", r#"["2", "2.5"]"#), "4,5");
+    }
+}
+
 #[test]
 fn reals_need_their_written_digits() {
     let admin = database();
@@ -190,6 +211,8 @@ fn text_is_not_ordered_against_its_number() {
     finds(&admin, &ordered("subject > '9'"), "6,7");
     let versus_field = ordered(&format!("id = 4 AND trim(subject) > {}", field(4)));
     fails(&admin, &versus_field, "CAST(x AS NUMERIC)");
+    let larger = format!("SELECT max(subject, {}) FROM codes WHERE id = 0", field(4));
+    fails(&admin, &larger, "CAST(x AS NUMERIC)");
     let volatile = "iif(random() NOTNULL, subject, '') BETWEEN 9 AND 11";
     finds(&admin, &ordered(&format!("id < 6 AND {volatile}")), "4");
     admin.set_view("w", "SELECT id, subject FROM codes", "subject text").unwrap();

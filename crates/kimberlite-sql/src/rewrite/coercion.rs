@@ -169,8 +169,10 @@ fn equate_text(text: &Operand, other: &Operand) -> Option<Pair> {
         // Text may have a boolean as its word or as its digit.
         return Some(by_value(text.sql.clone(), other.sql.clone()));
     } else if its.is_open() && is_mixed {
-        // By value, two strings can be equal as times, but never as numbers.
-        return Some(by_value(cast(text, "TEXT"), other.as_written()));
+        // By value, two strings can be equal as times, but never as numbers. A number among mixed
+        // values stays one, unless the other operand may be text too.
+        let own = if its.has_text() { text.as_written() } else { text.sql.clone() };
+        return Some(by_value(own, other.as_written()));
     } else if its.is_open() {
         return Some(direct(&text.sql, other.as_written()));
     } else if !is_number || other.time_scale().is_some() && !its.is_whole() {

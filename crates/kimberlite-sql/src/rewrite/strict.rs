@@ -193,7 +193,7 @@ pub(super) fn for_equality(value: &Operand, other: &Operand) -> Option<Operand> 
         return Some(prepared);
     }
     let written = value.written();
-    if value.value_type.has_text() || other.value_type.has_text() {
+    if other.value_type.has_text() {
         prepared.sql = value.collated(value.without_reals(written).cast("TEXT"));
         prepared.declared_type = "TEXT";
     } else {
