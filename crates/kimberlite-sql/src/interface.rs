@@ -93,6 +93,40 @@ impl RankChecks {
     }
 }
 
+/// What a conversion of `printf` needs. The front end checks the arguments of a constant format,
+/// and the engine those of a computed one.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum PrintedAs {
+    Integer,
+    Real,
+    String,
+}
+
+impl PrintedAs {
+    /// The conversions of a format that take an argument, in their order.
+    pub(crate) fn all_in(format: &[u8]) -> impl Iterator<Item = PrintedAs> {
+        let mut is_open = false;
+        format.iter().filter_map(move |&byte| {
+            if byte == b'%' {
+                is_open = !is_open;
+                return None;
+            } else if is_open && byte == b'*' {
+                // A star takes the width or the precision from an argument.
+                return Some(PrintedAs::Integer);
+            } else if !is_open || !byte.is_ascii_alphabetic() || byte == b'l' {
+                return None;
+            }
+            is_open = false;
+            match byte {
+                b'n' => None,
+                b'd' | b'i' | b'o' | b'p' | b'r' | b'u' | b'x' | b'X' => Some(PrintedAs::Integer),
+                b'e' | b'E' | b'f' | b'g' | b'G' => Some(PrintedAs::Real),
+                _ => Some(PrintedAs::String),
+            }
+        })
+    }
+}
+
 /// A saved view.
 pub struct ViewDefinition {
     /// Its query.

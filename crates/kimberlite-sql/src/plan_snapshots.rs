@@ -63,6 +63,25 @@ impl Catalog for Streams {
     }
 }
 
+/// Only a number that can exceed 64 bits is checked, and only a pattern that can match a boolean
+/// or a number needs their JSON text.
+#[test]
+fn unaffected_expressions_have_no_extra_work() {
+    let sql_of = |result: &str| {
+        let sql = format!("SELECT {result} FROM orders");
+        crate::plan(&sql, &[], &mut Streams::default()).unwrap().sql
+    };
+    for value in ["id", "(id > 1)", "(id / 10)", "length(data)", "((id & 1) % 2)", "timestamp"] {
+        for form in ["CAST(# AS INTEGER)", "# | 1", "# % 2", "printf('%d', #)"] {
+            let sql = sql_of(&form.replace('#', value));
+            assert!(!sql.contains("kimberlite"), "{sql}");
+        }
+    }
+    assert_eq!(sql_of("data ->> 'x' & 1").matches("kimberlite_numeric").count(), 1);
+    assert!(!sql_of("data ->> 'x' LIKE 'north%'").contains("CAST"));
+    assert!(sql_of("data ->> 'x' LIKE 't%'").contains("CAST"));
+}
+
 /// Each statement is followed by its plan, as comments.
 #[test]
 fn plans_match_their_snapshots() {

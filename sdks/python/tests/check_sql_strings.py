@@ -61,6 +61,7 @@ TIME_SPELLINGS = ["{}-01-31", "{}-02-28 10:30:00", "{}-12-31T23:59:59", "{}0131"
 # A value of each kind of argument in the reference.
 ARGUMENTS = {
     "any": "'day'",
+    "string": "'day'",
     "number": "2",
     "condition": "1",
     "moment": "seen",
@@ -311,6 +312,17 @@ def test_text_equals_a_number_only_as_text(strings: Strings) -> None:
             assert found == strings.theirs(f"{text} = '{digits}'"), f"{call} of {string.text!r}"
             found_rows += found
     assert found_rows > 0
+
+
+def test_string_functions_read_json_as_postgresql(strings: Strings) -> None:
+    """Booleans and numbers count as their JSON text."""
+    forms = [form for all_ in COMPARED.values() for form in all_ if form[0][0] == "s"]
+    forms += [("s", "{} LIKE 't%'", "({} LIKE 't%')::int")]
+    for value, (modes, ours, theirs) in itertools.product(["true", "false", "1", "2.50"], forms):
+        others = ["'0'"] * (len(modes) - 1)
+        call = ours.format(f"('[{value}]' ->> 0)", *others)
+        expected = strings.theirs(theirs.format(f"('[{value}]'::jsonb ->> 0)", *others))
+        assert strings.ours(call, strings.numbers[0]) == expected, call
 
 
 def test_errors_name_the_event(strings: Strings) -> None:

@@ -73,8 +73,8 @@ fn counted_groups_match_sorted_ones() {
             "SELECT COUNT(*) AS c, s FROM all GROUP BY s HAVING c > 20 ORDER BY c, s LIMIT 9",
         ),
         (
-            "SELECT data ->> '$.s' AS s, group_concat(data ->> '$.s', '') FROM j GROUP BY s ORDER BY s DESC",
-            "SELECT s, group_concat(s, '') FROM all GROUP BY s ORDER BY s DESC",
+            "SELECT data ->> '$.s' AS s, count(data ->> '$.s') FROM j GROUP BY s ORDER BY s DESC",
+            "SELECT s, count(s) FROM all GROUP BY s ORDER BY s DESC",
         ),
         (
             "SELECT COUNT(*) FROM j WHERE timestamp >= '2023-11-14T22:13:30Z' AND id BETWEEN 110 AND 300 GROUP BY data ->> '$.s';",

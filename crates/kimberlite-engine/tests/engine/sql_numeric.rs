@@ -123,7 +123,7 @@ fn statistics_group_events() {
     let snapshot = FakeSnapshot::of(vec![FakeTable::numbered("t", DataClass::Phi, 9)]);
     let sql = "SELECT median(data ->> 'n'), stddev(id) FROM t GROUP BY data ->> 'kind' ORDER BY 1";
     assert_eq!(rows(&snapshot, sql), [3.0, 4.0, 5.0].map(|x| [x, 3.0].map(Value::Float64)));
-    let sql = "SELECT stddev(length(data ->> 'kind')), count(*) FROM t GROUP BY data ->> 'kind'";
+    let sql = "SELECT stddev(data ->> 'kind' > 'a'), count(*) FROM t GROUP BY data ->> 'kind'";
     assert_eq!(rows(&snapshot, sql), vec![[Value::Float64(0.0), Value::Int64(3)]; 3]);
 }
 

@@ -106,6 +106,69 @@ fn remainders_keep_fractions() {
     assert_eq!(rows(&admin, "SELECT 7 % 2.5 = 2, 7 % 2, 7.5 % 0, @ % 0 FROM t LIMIT 1"), "1 1 - -");
 }
 
+/// SQLite would use the largest integer in place of a larger number.
+#[test]
+fn numbers_beyond_64_bits_are_no_integers() {
+    let admin = with_values(&["9", "1e19", "-12345678901234567891", r#""1e19""#]);
+    for (form, expected) in [
+        ("CAST(# AS INTEGER)", "9"),
+        ("# & 3", "1"),
+        ("2 | #", "11"),
+        ("~#", "-10"),
+        ("# >> 1", "4"),
+        ("1 << #", "512"),
+        ("# % 7", "2"),
+        ("printf('%d', #)", "9"),
+        ("printf('%.1f %*x', 1e19, 1, #) LIKE '1%.0 9'", "1"),
+        ("printf('%' || 'd', #)", "9"),
+    ] {
+        for value in ["@", "(data -> 'x')", "(@ + 0)"] {
+            let sql = format!("SELECT {} FROM t WHERE id =", form.replace('#', value));
+            assert_eq!(rows(&admin, &format!("{sql} 0")), expected, "{sql}");
+            for offset in 1..4 {
+                fails(&admin, &format!("{sql} {offset}"), "too large for an integer", offset);
+            }
+        }
+        let product = "(id * 4000000000000000000 + 9)";
+        for value in ["1e19", "'1e19'", product, &format!("(SELECT coalesce({product}, 0))")] {
+            let sql = format!("SELECT {} FROM t WHERE id = 3", form.replace('#', value));
+            let error = admin.query(&sql).expect_err(&sql);
+            assert!(error.detail.contains("too large for an integer"), "{sql}: {error}");
+        }
+        let test = form.replace('#', product);
+        let excluded = format!("SELECT id FROM t WHERE ({test}) NOTNULL AND +id < 1");
+        assert_eq!(rows(&admin, &excluded), "0", "{excluded}");
+    }
+    let large = "decimal('1e19', 38, 0)";
+    assert_eq!(code(admin.query(&format!("SELECT {large} & 1"))), QueryExecution);
+    assert_eq!(rows(&admin, &format!("SELECT {large} % 7")), "3");
+    // The cached plan for a small product must check a large one.
+    for (factor, is_valid) in [(2, true), (5, false)] {
+        let sql = "SELECT CAST(? * 4000000000000000000 AS INTEGER)".to_string();
+        let request =
+            QueryRequest { sql, params: vec![Value::Int64(factor)], ..Default::default() };
+        assert_eq!(admin.ask(request).is_ok(), is_valid, "{factor}");
+    }
+}
+
+#[test]
+fn a_computed_format_checks_its_numbers() {
+    let admin = with_values(&[r#""1e2""#, "true", r#""$103""#]);
+    let printed =
+        |format: &str, values: &str| format!("SELECT printf('{format}' || '', {values}) FROM t");
+    assert_eq!(rows(&admin, &printed("%d%% %s", "id, @")), "0% 1e2,1% true,2% $103");
+    for (format, expected) in [("%s %d", "1e2 100,true 1"), ("%-5s%.1f", "1e2  100.0,true 1.0")] {
+        let sql = printed(format, "@, @");
+        assert_eq!(rows(&admin, &format!("{sql} WHERE id < 2")), expected);
+        fails(&admin, &sql, "try_number(x)", 2);
+    }
+    let price = "decimal('2.675', 4, 3)";
+    assert_eq!(rows(&admin, &format!("{} LIMIT 1", printed("%s", price))), "2.675");
+    assert_eq!(code(admin.query(&printed("%.2f", price))), QueryExecution);
+    let volatile = "SELECT printf(iif(random() > 0, '%d', '%s'), '$103')";
+    assert_eq!(code(admin.query(volatile)), QuerySyntax);
+}
+
 /// The aggregates with a built-in check compute what SQLite's own do.
 #[test]
 fn sums_match_sqlite() {
@@ -332,6 +395,50 @@ fn booleans_differ_from_numbers() {
             assert_eq!(rows(&admin, &sql), expected, "{sql}");
         }
     }
+}
+
+/// Strings are computed from the JSON text of booleans and numbers, as they are in PostgreSQL.
+#[test]
+fn string_functions_see_json_text() {
+    let admin = with_values(&["true", "1", "2.50", r#""tea""#]);
+    for (form, expected) in [
+        ("CAST(# AS TEXT)", "true,1,2.50,tea"),
+        ("'<' || #", "<true,<1,<2.50,<tea"),
+        ("upper(#)", "TRUE,1,2.50,TEA"),
+        ("substr(#, -1)", "e,1,0,a"),
+        ("replace('true 1', #, '')", " 1,true ,true 1,true 1"),
+        ("printf('%s', #)", "true,1,2.50,tea"),
+        ("group_concat(#) OVER (ROWS CURRENT ROW)", "true,1,2.50,tea"),
+        ("length(#)", "4,1,4,3"),
+        ("instr(#, 'e')", "4,0,0,2"),
+        ("# LIKE 'T%'", "1,0,0,1"),
+        ("# LIKE '1%'", "0,1,0,0"),
+        ("# LIKE '%.50'", "0,0,1,0"),
+        ("# LIKE 'tea%'", "0,0,0,1"),
+        ("# LIKE '!true' ESCAPE '!'", "1,0,0,0"),
+        ("# GLOB '[s-u]r*'", "1,0,0,0"),
+        ("'true' LIKE #", "1,0,0,0"),
+        // Other uses of the same value still see its number.
+        ("lower(#) || ' ' || typeof(#)", "true integer,1 integer,2.50 real,tea text"),
+    ] {
+        for (value, from) in [
+            ("@", "t"),
+            ("(text ->> 'x')", "t"),
+            ("x", "v"),
+            ("value", "t, json_each(data) WHERE key = 'x'"),
+        ] {
+            let sql = format!("SELECT {} FROM {from}", form.replace('#', value));
+            assert_eq!(rows(&admin, &sql), expected, "{sql}");
+        }
+    }
+    let joined = "SELECT upper(b.d ->> 'x') FROM t a \
+        CROSS JOIN (SELECT id + 0 AS n, data AS d FROM t) b ON b.n = a.id";
+    assert_eq!(rows(&admin, joined), "TRUE,1,2.50,TEA");
+    // A view's text column still keeps apart the codes that DISTINCT would merge as numbers.
+    let admin = with_values(&["2.50", "2.5"]);
+    let codes = "SELECT trim(x) AS code FROM (SELECT DISTINCT data ->> 'x' AS x FROM t)";
+    admin.set_view("w", codes, "code text").unwrap();
+    assert_eq!(rows(&admin, "SELECT code FROM w ORDER BY 1"), "2.5,2.50");
 }
 
 /// A real equals an attribute only as it was written.

@@ -130,9 +130,29 @@ fn json_values_equal_text_as_they_are_written() {
         let sql = format!("SELECT u.id FROM {union} JOIN fields f ON f.data ->> 'x' = u.subject");
         finds(&admin, &format!("{sql} ORDER BY 1"), "0,3,6");
     }
-    let recursive = "WITH r(n, x) AS (SELECT 0, subject FROM codes WHERE id = 1 \
-        UNION ALL SELECT n + 1, x FROM r WHERE n < 1 AND x = 7) SELECT n FROM r";
-    fails(&admin, recursive, "try_number(x)");
+}
+
+/// Text may enter in any SELECT of a recursive query, and pass from one column to the next.
+#[test]
+fn text_stays_text_in_a_recursion() {
+    let admin = database();
+    let recursive = |first: &str, later: &str, test: &str| {
+        format!(
+            "WITH r(n, a, b, c) AS (SELECT 0, {first}, NULL, NULL UNION ALL \
+             SELECT n + 1, {later}, a, b FROM r WHERE n < 5 AND ({test}) IS NOT 1) \
+             SELECT max(n) FROM r"
+        )
+    };
+    let subject = "(SELECT subject FROM codes WHERE id = 1)";
+    for (first, later) in [(subject, "a"), ("NULL", subject), ("'none'", subject), ("0", subject)] {
+        for column in ["a", "b", "c"] {
+            fails(&admin, &recursive(first, later, &format!("{column} = 7")), "try_number(x)");
+            finds(&admin, &recursive(first, later, &format!("{column} = {}", field(0))), "5");
+        }
+    }
+    finds(&admin, &recursive("NULL", subject, "c = '007'"), "3");
+    let code = "a = (SELECT subject FROM codes WHERE id = 2)";
+    fails(&admin, &recursive("NULL", "250.10", code), "try_number(x)");
 }
 
 /// The PostgreSQL wrapper finds a value by the string that it has shown for it.

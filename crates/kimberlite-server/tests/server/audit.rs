@@ -133,7 +133,7 @@ fn starts_record_what_has_changed() {
     let replaced = token("ann", Role::Writer, &[1]);
     let mut strict = config(&[&replaced]);
     strict.allow_delete_tenant = false;
-    let wanted = "token_removed bob Reader, token_changed ann Writer Writer, option_changed 0";
+    let wanted = "token_removed bob Reader, token_changed ann Writer Writer, option_changed false";
     assert_eq!(run(strict).0, wanted);
     let note = folder.path().join(".audited-tokens");
     let digest = replaced.hash.to_string();

@@ -73,7 +73,8 @@ fn remainder_of(call: &Call<'_>) -> Sql {
         own.is_whole() || own.formatter().is_some() || value.declared_type == "INTEGER"
     };
     if call.arguments.iter().all(is_whole) {
-        return call.sql();
+        let operands = call.arguments.iter().map(Operand::checked_integer).collect();
+        return call.sql_with(call.name, operands);
     }
     // A calendar value counts as its year or hour.
     let number = |value: &Operand| match value.value_type.formatter() {

@@ -88,9 +88,7 @@ pub(super) fn scaled(call: &mut Call<'_>) -> Result<Operand> {
 /// Like [`scaled`], for a function that reads numbers as strings, as `replace(x, '.', ',')` does.
 /// The text of an attribute or a column stays text in its result.
 pub(super) fn textual(call: &mut Call<'_>) -> Result<Operand> {
-    let text = |it: &Operand| it.digits.written.as_ref().map_or(it.sql.clone(), |w| w.cast("TEXT"));
-    let write = || call.sql_with(call.name, call.arguments.iter().map(text).collect());
-    let digits = Digits::from(call.arguments.iter().map(|it| &it.digits), write);
+    let digits = Digits::of_string(call.arguments.iter().map(|it| &it.digits));
     let has_text = call.arguments.iter().any(|it| it.value_type.has_text());
     let value_type = if has_text { Type::TextOrUntyped } else { Type::Untyped };
     Ok(Operand { value_type, digits, ..scaled(call)? })

@@ -3,7 +3,7 @@
 
 use kimberlite_value::{Decimal, DecimalType, Returned, Scalar};
 
-use super::call::{Call, scaled, textual};
+use super::call::{Call, scaled};
 use super::digits::Need;
 use super::operand::{Operand, trees};
 use super::types::Type;
@@ -230,29 +230,6 @@ pub(super) fn rounded(call: &mut Call<'_>) -> Result<Operand> {
         _ => return invalid(call),
     };
     Ok(apply(name, &value.sql, places, to.at_least(own.returned)))
-}
-
-/// `printf` checks the arguments that it prints as numbers. `%.2f` would round a decimal as a real.
-pub(super) fn formatted(call: &mut Call<'_>) -> Result<Operand> {
-    let [Operand { string: Some(format), .. }, values @ ..] = &mut call.arguments[..] else {
-        return textual(call);
-    };
-    let format = format.replace("%%", "");
-    let conversions = format.split('%').skip(1).flat_map(|rest| {
-        let end = rest.find(|c: char| c.is_ascii_alphabetic() && c != 'l').map_or(0, |at| at + 1);
-        // A star takes the width or the precision from an argument.
-        rest[..end].matches(|c: char| c == '*' || c.is_ascii_alphabetic() && c != 'l')
-    });
-    for (letter, value) in conversions.zip(values).filter(|(letter, _)| !"cqQswz".contains(letter))
-    {
-        if "feEgG".contains(letter) && value.decimal_type().is_some() && as_number(value).is_none()
-        {
-            let advice = "use %s with round(x, 2)";
-            return Err(value.rejected("would be rounded as a real by", "printf", advice));
-        }
-        *value = Operand::new(value.checked(), Type::Number);
-    }
-    textual(call)
 }
 
 /// `sum`, `avg` and `total`.

@@ -1,4 +1,4 @@
-//! Keeps the digits with which a JSON number was written, where they become text or a decimal.
+//! Keeps the digits with which a JSON number was written, where they become a string or a decimal.
 //!
 //! A real has only about 15 digits, and does not tell the codes 250.10 and 250.1 apart. In the
 //! *written form* of a JSON value, a real is a blob with its digits. So is a boolean with its word,
@@ -14,9 +14,11 @@ use std::rc::Rc;
 
 use crate::tree::{Shape, Sql, call};
 
-/// What the digits are needed for. If a field feeds both, its duplicates are those of a number.
+/// What the digits are needed for. If a field has several needs, the last one decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Need {
+    /// A string function. Other uses still need the number, so its duplicates are those of one.
+    Characters,
     /// A view's text column: 2.50 and '2.50' are duplicates, but 2.5 is not.
     Text,
     /// A decimal with this scale: 2.50 and 2.5 are duplicates.
@@ -52,13 +54,22 @@ impl Digits {
         inputs: impl Iterator<Item = &'a Digits> + Clone,
         write: impl FnOnce() -> Sql,
     ) -> Digits {
-        let origins = Vec::from_iter(inputs.clone().filter_map(|input| input.origin.clone()));
-        let origin = Some(origins).filter(|all| !all.is_empty());
         Digits {
-            origin: origin.map(|inputs| Rc::new(Origin { inputs, ..Origin::default() })),
             written: inputs.clone().any(|input| input.written.is_some()).then(write),
-            need: inputs.filter_map(|input| input.need).max(),
+            need: inputs.clone().filter_map(|input| input.need).max(),
+            ..Digits::of_string(inputs)
         }
+    }
+
+    /// The digits of a string that is computed from the written forms of `inputs`. It has no such
+    /// form itself, and only passes needs on.
+    pub(super) fn of_string<'a>(inputs: impl Iterator<Item = &'a Digits>) -> Digits {
+        let inputs = Vec::from_iter(inputs.filter_map(|input| input.origin.clone()));
+        if inputs.is_empty() {
+            return Digits::default();
+        }
+        let origin = Rc::new(Origin { inputs, ..Origin::default() });
+        Digits { origin: Some(origin), ..Digits::default() }
     }
 
     /// Marks this expression, and the fields that it comes from, as needing their digits. Returns
@@ -107,11 +118,7 @@ impl Marks {
 
 /// The written form of `value`, which is `json ->> path`, where no table can return it.
 pub(super) fn extracted(json: &Sql, path: &Sql) -> Sql {
-    let value = json.infix("->>", path);
-    let is_real = call!("typeof", &value).infix("=", "'real'");
-    let text = json.infix("->", path);
-    let is_boolean = text.infix("IN", "('true', 'false')");
-    call!("iif", is_real.infix("OR", is_boolean), text.cast("BLOB"), value)
+    call!("kimberlite_written", json, path)
 }
 
 /// The value that a written form stands for.
@@ -122,6 +129,7 @@ pub(super) fn opened(written: &Sql) -> Sql {
 /// A written form in which the values that are duplicates for a `need` are equal.
 pub(super) fn comparable(written: &Sql, need: Need, collation: Option<&'static str>) -> Sql {
     let sql = match need {
+        Need::Characters => call!("kimberlite_shortest", written, "0"),
         Need::Text => written.cast("TEXT"),
         Need::Value(scale) => call!("kimberlite_shortest", written, scale),
     };

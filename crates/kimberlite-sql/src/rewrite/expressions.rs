@@ -11,11 +11,10 @@ use sqlite3_parser::ast::{
 
 use super::call::Call;
 use super::decimals;
-use super::digits::{self, Digits, Site};
+use super::digits::{self, Digits, Need, Site};
 use super::field_indexes::path_column;
 use super::operand::{Labeled, Operand, Sources, trees};
 use super::state::{Column, Rewriter, Usage};
-use super::strict;
 use super::types::{Constant, Role, Type};
 use crate::errors::{Result, syntax_error};
 use crate::interface::Comparison;
@@ -219,10 +218,11 @@ impl<'a> Rewriter<'a> {
             Expr::Like { lhs, not, op, rhs, escape } => {
                 let (left, pattern) = (self.expr(lhs)?, self.expr(rhs)?);
                 check_pattern(&left, &pattern)?;
-                let left = strict::with_boolean_words(&left, &pattern).unwrap_or(left);
+                let needs_written = escape.is_some() || may_match_non_strings(&pattern);
+                let value = if needs_written { left.as_string() } else { left.sql };
                 let escape = escape.map(|escape| self.expr(escape)).transpose()?;
                 let escape = escape.map_or_else(Sql::default, |it| sql!(" ESCAPE {}", it.sql));
-                (sql!("({} {} {}{})", left.sql, keywords(op), pattern.sql, escape), *not)
+                (sql!("({} {} {}{})", value, keywords(op), pattern.as_string(), escape), *not)
             }
             _ => return Err(syntax_error("RAISE() may only be used within a trigger", None)),
         })
@@ -386,7 +386,11 @@ impl<'a> Rewriter<'a> {
                 inner.sql = call!("kimberlite_boolean", inner.unquoted());
             }
             _ if has("INT") => inner.sql = inner.checked_integer(),
-            _ if has("CHAR CLOB TEXT BLOB") => {}
+            _ if has("CHAR CLOB TEXT") => {
+                inner.digits.require(Need::Characters);
+                inner.sql = inner.written();
+            }
+            _ if has("BLOB") => {}
             _ => inner.sql = inner.checked(),
         }
         let declared_type = match () {
@@ -398,7 +402,7 @@ impl<'a> Rewriter<'a> {
         };
         let value_type = cast_type(&inner, declared_type);
         let inputs = [&inner.digits].into_iter().filter(|_| value_type.is_open());
-        let digits = Digits::from(inputs, || inner.written().cast("TEXT"));
+        let digits = Digits::of_string(inputs);
         let cast = Operand::new(inner.sql.cast(declared_type), value_type).scaled_like([&inner]);
         let field = inner.field.filter(|_| declared_type == "TEXT" && !name.contains("BOOL"));
         // The bytes of a string are no longer a JSON value, which a codec may have encoded.
@@ -467,6 +471,15 @@ fn cast_type(inner: &Operand, to: &str) -> Type {
         _ if is_integer => Type::Whole,
         _ => inner.unit().map_or(Type::Number, |unit| Type::Time(Role::TimestampOrDuration, unit)),
     }
+}
+
+/// Whether a pattern could match a JSON boolean or number. Most patterns have other characters.
+fn may_match_non_strings(pattern: &Operand) -> bool {
+    let Some(text) = &pattern.string else { return true };
+    let has_only = |characters: &str| {
+        text.chars().all(|it| "%_*?".contains(it) || characters.contains(it.to_ascii_lowercase()))
+    };
+    text.contains('[') || ["true", "false", "0123456789+-.e"].into_iter().any(has_only)
 }
 
 /// Rejects `timestamp LIKE '2026-01%'`.

@@ -22,6 +22,14 @@ impl<'a> Rewriter<'a> {
         let mut sources = Sources::of(&call.arguments);
         sources.has_json |= is_one_of(call.name, "-> ->> json_extract jsonb_extract");
         sources.has_json &= !is_one_of(call.name, "unbase64 unhex");
+        // A literal has no sign, so a division by such an integer only makes a number smaller.
+        let shrinks = |it: &Operand| it.value_type.is_integer() && it.sql.as_literal().is_some();
+        match (call.name, &call.arguments[..]) {
+            ("/", [_, divisor]) if shrinks(divisor) => {}
+            ("+" | "-" | "*" | "/" | "-x", _) => sources.may_overflow = true,
+            ("%" | "~x" | "&" | "|" | "<<" | ">>", _) => sources.may_overflow = false,
+            _ => {}
+        }
         let mut result = signatures::resolve(call)?;
         // Only a function that returns one of its arguments passes a real on.
         result.sources = Sources { has_real: result.sources.has_real, ..sources };

@@ -29,6 +29,7 @@ mod labels;
 mod names;
 mod operand;
 mod planning;
+mod recursion;
 #[cfg(test)]
 mod reference;
 mod select;
@@ -93,11 +94,16 @@ fn rewrite(
     let mut rewriter = Rewriter::new(statement, params, catalog, storage, Default::default());
     let mut query = rewriter.select(select, Usage::Result)?;
     rewriter.finish_names()?;
-    let hints = std::mem::take(&mut rewriter.learned);
-    if rewriter.marks.learn() || hints != Hints::default() {
+    let mut hints = std::mem::take(&mut rewriter.learned);
+    let mut needs_walk = rewriter.marks.learn() || hints != Hints::default();
+    while needs_walk {
         let learned = (hints, rewriter.marks);
         rewriter = Rewriter::new(statement, params, rewriter.catalog, storage, learned);
         query = rewriter.select(select, Usage::Result)?;
+        // Text can pass from one column of a recursive query to another, and each walk finds more.
+        needs_walk = !rewriter.learned.recursive_text.is_empty();
+        hints = std::mem::take(&mut rewriter.hints);
+        hints.recursive_text.extend(rewriter.learned.recursive_text.drain());
     }
     let labels: usize = statement.labels.values().map(ExactSizeIterator::len).sum();
     let (given, expected) = (params.len().saturating_sub(labels), statement.parameters);

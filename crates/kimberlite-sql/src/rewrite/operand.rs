@@ -81,6 +81,8 @@ pub(super) struct Sources {
     pub(super) has_bytes: bool,
     /// A real that no longer has the digits with which it was written.
     pub(super) has_real: bool,
+    /// Arithmetic whose result can exceed 64 bits, in which case SQLite continues with a real.
+    pub(super) may_overflow: bool,
 }
 
 impl Sources {
@@ -89,6 +91,7 @@ impl Sources {
             has_json: all.has_json || input.sources.has_json,
             has_bytes: all.has_bytes || input.sources.has_bytes,
             has_real: all.has_real || input.may_be_real(),
+            may_overflow: all.may_overflow || input.sources.may_overflow,
         })
     }
 }

@@ -110,6 +110,7 @@ impl<'a> Rewriter<'a> {
         if let Usage::Table(Some(index)) = usage {
             let has_digits = may_recur_written && !self.marks.assumed.is_empty();
             self.ctes[index].query.columns = recursive_columns(&arms[0], has_digits);
+            self.widen_recursive_columns(index);
         }
         for other in others {
             let word = keywords(&other.operator);
@@ -167,6 +168,7 @@ impl<'a> Rewriter<'a> {
             self.prepare_column(&mut arms, &mut order, index, keeps_duplicates, carries_digits)?;
         }
         let mut query = self.combine(arms, usage, keeps_duplicates, &mut planned.selections)?;
+        self.learn_recursive_text(usage, is_recursive, &query.columns);
         let terms = select.order_by.unwrap_or_default().iter().zip(positions);
         let mut has_keys = false;
         for (sql, (term, position)) in order.iter_mut().zip(terms).filter(|_| !others.is_empty()) {

@@ -19,6 +19,8 @@ pub(super) enum Takes {
     Condition,
     /// Any value, which must be a time in each row.
     Moment,
+    /// Any value, as a string. A JSON number or boolean is its JSON text.
+    String,
     Integer,
     /// An integer that may have overflowed.
     Whole,
@@ -79,7 +81,7 @@ const EXACT: Gives = Derived("decimal; real if an operand is real");
 const DECIMAL: Gives = Derived("decimal");
 const TIME: Gives = Derived("timestamp or duration");
 const BRANCH: Gives = Derived("the common type of its branches");
-const STRING: Gives = Derived("mixed if an argument is text or mixed; otherwise untyped");
+const MIXED: Gives = Derived("mixed if an argument is text or mixed; otherwise untyped");
 const SAME_UNIT: Gives = InUnit(Role::TimestampOrDuration);
 
 const OPERATORS: &[Row] = &[
@@ -109,10 +111,10 @@ const OPERATORS: &[Row] = &[
     row("-x", &[Whole], WHOLE, direct),
     row("-x", &[Number], NUMBER, direct),
     row("+x", &[Any], Derived("its operand's type"), call::positive),
-    row("~x & | << >>", &[Number], WHOLE, direct),
+    row("~x & | << >>", &[Number], WHOLE, strict::bitwise),
     row("AND", &[Condition], WHOLE, call::conjunction),
     row("NOT OR", &[Condition], WHOLE, direct),
-    row("||", &[Any], Derived("text if an operand is"), call::concatenation),
+    row("||", &[String], Derived("text if an operand is"), call::concatenation),
     row("->", &[Any], Is(Type::Json), direct),
     row("->>", &[Any], UNTYPED, direct),
 ];
@@ -140,14 +142,14 @@ const SCALARS: &[Row] = &[
     row("substr substring", &[Blob, Number], Is(Type::Blob), direct),
     row("substr substring", &[Timestamp, Number], Is(Type::TimeDigits), scaled),
     row("substr substring", &[Text, Number], Is(Type::Text), textual),
-    row("substr substring", &[Any, Number], STRING, textual),
-    row("lower ltrim replace rtrim trim upper", &[Text, Any], Is(Type::Text), textual),
-    row("concat concat_ws lower ltrim replace rtrim trim upper", &[Any], STRING, textual),
-    row("format printf", &[Any], STRING, decimals::formatted),
-    row("instr length octet_length", &[Any], INTEGER, direct),
+    row("substr substring", &[String, Number], MIXED, textual),
+    row("lower ltrim replace rtrim trim upper", &[Text, String], Is(Type::Text), textual),
+    row("concat concat_ws lower ltrim replace rtrim trim upper", &[String], MIXED, textual),
+    row("format printf", &[Any], MIXED, strict::formatted),
+    row("instr length octet_length", &[String], INTEGER, direct),
     row("parse_time quote typeof unistr_quote", &[Decimal, Any], UNTYPED, decimals::as_returned),
-    row("glob hex like quote soundex subtype typeof unicode", &[Any], UNTYPED, direct),
-    row("sqlite_version unistr unistr_quote", &[Any], UNTYPED, direct),
+    row("glob hex like soundex unicode unistr", &[String], UNTYPED, direct),
+    row("quote sqlite_version subtype typeof unistr_quote", &[Any], UNTYPED, direct),
     row("char", &[Number], UNTYPED, direct),
     row("unbase64 unhex", &[Any], Is(Type::Blob), direct),
     row("zeroblob", &[Number], Is(Type::Blob), direct),
@@ -195,7 +197,7 @@ const AGGREGATES: &[Row] = &[
     row("median stddev stddev_pop stddev_samp", &[Number], NUMBER, scaled),
     row("percentile percentile_cont percentile_disc", &[Number], NUMBER, scaled),
     row("var_pop var_samp variance", &[Number], NUMBER, direct),
-    row("group_concat string_agg", &[Any], STRING, textual),
+    row("group_concat string_agg", &[String], MIXED, textual),
     row("json_group_array json_group_object", &[Any], UNTYPED, json),
     row("jsonb_group_array jsonb_group_object", &[Any], UNTYPED, json),
 ];
@@ -225,7 +227,7 @@ impl Takes {
     fn accepts(self, value: &Operand) -> bool {
         let own = value.value_type;
         match self {
-            Any | Condition | Moment => true,
+            Any | Condition | Moment | String => true,
             Number => own.formatter().is_none(),
             // The sum of a table's own column has always been described as a number.
             Integer if own == Type::StoredInteger => value.is_declared || value.is_exported,
@@ -269,6 +271,8 @@ impl Row {
                     }
                     _ => checked,
                 };
+            } else if self.takes(index) == String {
+                value.sql = value.as_string();
             }
         }
         for index in (0..call.arguments.len()).filter(|index| self.takes(*index) == Moment) {
@@ -295,7 +299,8 @@ pub(super) fn resolve(call: &mut Call<'_>) -> Result<Operand> {
             last = row.rejects(&call.arguments);
             // A row for a specific type does not apply to a call without arguments.
             if last.is_none()
-                && (matches!(row.takes(0), Any | Number | Moment) || !call.arguments.is_empty())
+                && (matches!(row.takes(0), Any | Number | Moment | String)
+                    || !call.arguments.is_empty())
             {
                 call.syntax.iter_mut().for_each(|syntax| syntax.class = class);
                 return row.apply(call);

@@ -8,7 +8,7 @@ use sqlite3_parser::Bump;
 use sqlite3_parser::ast::{CommonTableExpr, Expr, Select};
 
 use super::conversion::Conversion;
-use super::digits::{Marks, Need};
+use super::digits::{Marks, Need, Site};
 use super::operand::Operand;
 use super::selections::Selection;
 use crate::errors::Result;
@@ -146,11 +146,13 @@ pub(super) struct Cte<'a> {
     pub(super) query: Relation,
 }
 
-/// What a walk learns too late to apply. If there is anything, a second walk applies it.
+/// What a walk learns too late to apply. If there is anything, another walk applies it.
 #[derive(Default, PartialEq)]
 pub(super) struct Hints {
     /// Whether a time from a subquery is compared with a fraction of a second.
     pub(super) needs_nanos: bool,
+    /// The recursive queries, and the positions of their columns to which a later SELECT adds text.
+    pub(super) recursive_text: HashSet<(Site, usize)>,
     pub(super) names: NameHints,
 }
 

@@ -6,15 +6,17 @@
 
 use kimberlite_value::{Scalar, is_one_of};
 
-use super::call::{Call, scaled};
+use super::call::{Call, direct, scaled, textual};
+use super::decimals::as_number;
 use super::digits::Need;
 use super::operand::Operand;
-use super::types::Type;
+use super::types::{Role, Type};
 use crate::errors::Result;
-use crate::interface::RankChecks;
+use crate::interface::{PrintedAs, RankChecks};
 use crate::tree::{Sql, call};
 
 const NUMERIC: &str = "kimberlite_numeric";
+const PRINTED: &str = "kimberlite_printed";
 const INTEGRAL: &str = "kimberlite_integral";
 pub(super) const UNMISTAKEN: &str = "kimberlite_unmistaken";
 pub(super) const WORDED: &str = "kimberlite_worded";
@@ -39,12 +41,36 @@ impl Operand {
         if self.may_be_no_number() { call!(NUMERIC, self.spelling()) } else { self.sql.clone() }
     }
 
-    /// Its SQL as the operand of a CAST to an integer, which SQLite would clamp to 64 bits.
+    /// Whether it is a number that is known to be within the range of integers.
+    fn fits_integer(&self) -> bool {
+        let own = self.value_type;
+        let is_time = matches!(own, Type::Time(Role::Timestamp, _) | Type::Periods(..));
+        let is_bounded = own.is_whole() || is_time || own == Type::JulianDay;
+        self.declared_type == "INTEGER" || is_bounded && !self.sources.may_overflow
+    }
+
+    /// Its SQL where SQLite needs an integer, and would clamp a larger number to 64 bits.
     pub(super) fn checked_integer(&self) -> Sql {
-        if self.may_be_no_number() || self.string.is_some() {
-            return call!(NUMERIC, self.spelling(), "1");
+        let needs_check = if self.value_type.is_numeric() {
+            !self.fits_integer()
+        } else {
+            self.may_be_no_number() || self.string.is_some() || self.decimal_type().is_some()
+        };
+        match (self.sql.function(), self.sql.children()) {
+            _ if !needs_check => self.sql.clone(),
+            // One call does both checks.
+            (Some(NUMERIC), [unchecked]) => call!(NUMERIC, unchecked, "1"),
+            _ => call!(NUMERIC, self.spelling(), "1"),
         }
-        self.sql.clone()
+    }
+
+    /// Its SQL where SQLite needs a string, and would turn the JSON values `true` and 2.50 into `1`
+    /// and `2.5`.
+    pub(super) fn as_string(&self) -> Sql {
+        match self.digits.require(Need::Characters) {
+            Some(written) => written.cast("TEXT"),
+            None => self.sql.clone(),
+        }
     }
 
     /// Makes `sql`, which stands for it in a test for equality with text, fail for a real whose
@@ -105,6 +131,52 @@ pub(super) fn parsed(call: &mut Call<'_>) -> Result<Operand> {
         value.sql = if call.name == "try_number" { value.spelling() } else { value.unquoted() };
     }
     scaled(call)
+}
+
+/// The operators on the bits of integers.
+pub(super) fn bitwise(call: &mut Call<'_>) -> Result<Operand> {
+    for value in &mut call.arguments {
+        value.sql = value.checked_integer();
+    }
+    direct(call)
+}
+
+/// `printf` checks the arguments that it prints as numbers. `%.2f` would round a decimal as a real.
+pub(super) fn formatted(call: &mut Call<'_>) -> Result<Operand> {
+    let [format, values @ ..] = &mut call.arguments[..] else { return textual(call) };
+    format.sql = format.as_string();
+    let text = format.string.as_deref().unwrap_or_default();
+    let conversions = Vec::from_iter(PrintedAs::all_in(text.as_bytes()).take(values.len()));
+    for (index, value) in values.iter_mut().enumerate() {
+        let is_decimal = value.decimal_type().is_some() && as_number(value).is_none();
+        match conversions.get(index) {
+            Some(PrintedAs::Integer) => {
+                *value = Operand::new(value.checked_integer(), Type::Number);
+            }
+            Some(PrintedAs::Real) if is_decimal => {
+                let advice = "use %s with round(x, 2)";
+                return Err(value.rejected("would be rounded as a real by", "printf", advice));
+            }
+            Some(PrintedAs::Real) => *value = Operand::new(value.checked(), Type::Number),
+            _ if format.string.is_some() || value.fits_integer() => value.sql = value.as_string(),
+            // The check and printf would see different formats.
+            _ if format.is_volatile() => {
+                let advice = "choose among several calls with CASE";
+                return Err(format.rejected(
+                    "cannot call random as the format of",
+                    "printf",
+                    advice,
+                ));
+            }
+            _ => {
+                let number = value.spelling();
+                let string = value.as_string();
+                value.sql =
+                    call!(PRINTED, number, string, &format.sql, index, u8::from(is_decimal));
+            }
+        }
+    }
+    textual(call)
 }
 
 /// `sum`, `avg` and `total`, which the engine also has with the check built in.
@@ -182,14 +254,13 @@ pub(super) fn with_boolean_words(value: &Operand, other: &Operand) -> Option<Ope
         return None;
     }
     let written = value.digits.require(Need::Value(0))?;
-    let sql = if value.is_text() { written.clone() } else { call!(WORDED, written) };
-    Some(Operand { sql: value.collated(sql), ..value.clone() })
+    Some(Operand { sql: value.collated(call!(WORDED, written)), ..value.clone() })
 }
 
 /// Prepares a JSON value for a test for equality with another operand.
 pub(super) fn for_equality(value: &Operand, other: &Operand) -> Option<Operand> {
     let mut prepared = with_boolean_words(value, other)?;
-    if value.is_text() || other.string.is_some() {
+    if other.string.is_some() {
         return Some(prepared);
     }
     let written = value.written();

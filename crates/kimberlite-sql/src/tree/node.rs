@@ -9,7 +9,7 @@ use crate::interface::{Comparison, Index, SortType};
 pub(crate) const TRIED: &str = "kimberlite_tried";
 
 /// The functions that fail for some values.
-const FALLIBLE: [&str; 19] = [
+const FALLIBLE: [&str; 20] = [
     "kimberlite_boolean",
     "kimberlite_certain",
     "kimberlite_convert",
@@ -23,6 +23,7 @@ const FALLIBLE: [&str; 19] = [
     "kimberlite_number",
     "kimberlite_ordinal",
     "kimberlite_rank",
+    "kimberlite_remainder",
     "kimberlite_time",
     "kimberlite_to_decimal",
     "kimberlite_unmistaken",
@@ -31,7 +32,7 @@ const FALLIBLE: [&str; 19] = [
     "unbase64",
 ];
 /// Further such functions, whose calls have [`Trait::Check`].
-const CHECKS: [&str; 2] = ["kimberlite_modifier", "kimberlite_numeric"];
+const CHECKS: [&str; 3] = ["kimberlite_modifier", "kimberlite_numeric", "kimberlite_printed"];
 
 /// An expression, a clause or a query. The default is empty.
 #[derive(Clone, Debug, Default)]
@@ -407,7 +408,7 @@ impl Sql {
     /// The JSON value from which it extracts a constant path.
     pub(crate) fn extracts_from(&self) -> Option<&Sql> {
         let [json, path] = self.children() else { return None };
-        let is_extraction = self.function() == Some("json_extract")
+        let is_extraction = matches!(self.function(), Some("json_extract" | "kimberlite_written"))
             || self.operands("->").or(self.operands("->>")).is_some();
         (is_extraction && path.is_string()).then_some(json)
     }

@@ -13,7 +13,7 @@ use std::ops::Range;
 
 use rusqlite::ffi;
 
-use super::builtins::{BuiltinArgument, JSON_SUBTYPE, call_builtin};
+use super::builtins::{BuiltinArgument, JSON_SUBTYPE, WRITTEN, call_builtin};
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use super::json_result::{ValueFormat, return_value};
 use crate::execution::json::long_integers;
@@ -35,12 +35,16 @@ enum Arguments {
 
 use Arguments::{Changes, Document, Members, Values};
 
-pub(super) const FUNCTIONS: [FunctionDefinition; 34] = [
+pub(super) const FUNCTIONS: [FunctionDefinition; 35] = [
     function(c"->", 2, |call| {
         look_up(call, "->", path::parse_short, |value| return_value(call, value, ValueFormat::Json))
     }),
     function(c"->>", 2, |call| {
         look_up(call, "->>", path::parse_short, |value| return_value(call, value, ValueFormat::Sql))
+    }),
+    function(c"kimberlite_written", 2, |call| {
+        let return_written = |value: &[u8]| return_value(call, value, ValueFormat::Written);
+        look_up(call, WRITTEN, path::parse_short, return_written)
     }),
     function(c"json_extract", -1, extract),
     function(c"jsonb_extract", -1, extract),

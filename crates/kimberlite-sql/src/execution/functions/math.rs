@@ -7,6 +7,7 @@ use std::f64::consts::PI;
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use super::number::Number;
+use super::strict::TOO_LARGE;
 
 // Rust computes these with formulas that overflow or lose digits at the ends of their domains.
 // SAFETY: these are the C99 prototypes, and the functions accept every value.
@@ -79,6 +80,10 @@ fn remainder(call: &FunctionCall<'_>) -> FunctionResult {
         (Some(Number::Integer(_)), Some(Number::Integer(0))) => FunctionResult::Null,
         (Some(Number::Integer(x)), Some(Number::Integer(y))) => {
             FunctionResult::Integer(x.wrapping_rem(y))
+        }
+        // The number may have been rounded, which changes exactly the digits that a remainder has.
+        (Some(Number::Real(x)), Some(_)) if x.abs() >= i64::MAX as f64 => {
+            FunctionResult::refused(TOO_LARGE)
         }
         _ => binary(call, |x, y| x % y),
     }

@@ -5,9 +5,11 @@ use kimberlite_value::{Scalar, TimeError, boolean, parse_stored_duration};
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use super::compare::{not_a_time, time_value};
+use crate::interface::PrintedAs;
 
 pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
-    function(c"kimberlite_numeric", -1, numeric),
+    function(c"kimberlite_numeric", -1, |call| numeric(call, call.values.len() > 1)),
+    function(c"kimberlite_printed", 5, printed),
     function(c"kimberlite_dated", 1, dated),
     function(c"kimberlite_boolean", 1, to_boolean),
     function(c"try_number", 1, |call| match time_value(call, 0).and_then(number_in) {
@@ -22,6 +24,8 @@ pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
 const NOT_A_NUMBER: &str = "a string that is not a number is used as a number (write \
     try_number(x) to ignore such strings, replace(x, '$', '') to remove other characters, \
     parse_duration(x) for a duration, or julianday(x) for a date)";
+pub(super) const TOO_LARGE: &str =
+    "a number is too large for an integer (write decimal(x, 38, 0), or use it as a real)";
 
 /// The number that a value is or spells. A string that overflows a real spells none.
 #[inline]
@@ -37,19 +41,16 @@ pub(super) fn not_a_number(value: Scalar<'_>) -> FunctionResult {
     FunctionResult::rejected(NOT_A_NUMBER, value)
 }
 
-/// Returns a value in a form that SQLite reads as the number that it spells. With a second
-/// argument, that number must be within the range of integers.
-fn numeric(call: &FunctionCall<'_>) -> FunctionResult {
+/// Returns the first argument in a form that SQLite reads as the number that it spells. If it
+/// `becomes_integer`, that number must be within the range of integers.
+#[inline]
+fn numeric(call: &FunctionCall<'_>, becomes_integer: bool) -> FunctionResult {
     let Some(value) = time_value(call, 0) else { return FunctionResult::Null };
     match (number_in(value), value) {
         (None, _) => not_a_number(value),
         (_, Scalar::Integer(number)) => FunctionResult::Integer(number),
-        (Some(Scalar::Real(number)), _)
-            if call.values.len() > 1 && number.abs() >= i64::MAX as f64 =>
-        {
-            let why = "a number is too large for an integer (write decimal(x, 38, 0), or cast it \
-                to REAL)";
-            FunctionResult::rejected(why, value)
+        (Some(Scalar::Real(number)), _) if becomes_integer && number.abs() >= i64::MAX as f64 => {
+            FunctionResult::rejected(TOO_LARGE, value)
         }
         (_, Scalar::Real(number)) => call.return_real(number),
         // Where SQLite needs an integer, it stops reading at the exponent.
@@ -59,6 +60,19 @@ fn numeric(call: &FunctionCall<'_>) -> FunctionResult {
             call.return_real(number)
         }
         _ => call.return_argument(0),
+    }
+}
+
+/// `kimberlite_printed(number, string, format, index, is_decimal)` returns the form of a value that
+/// a format of `printf` needs for its argument at that index.
+fn printed(call: &FunctionCall<'_>) -> FunctionResult {
+    let format = call.text(2).unwrap_or_default();
+    match PrintedAs::all_in(format).nth(call.integer(3) as usize) {
+        None | Some(PrintedAs::String) => call.return_argument(1),
+        Some(PrintedAs::Real) if call.integer(4) == 1 => FunctionResult::refused(
+            "a decimal would be rounded as a real by printf (use %s with round(x, 2))",
+        ),
+        Some(conversion) => numeric(call, conversion == PrintedAs::Integer),
     }
 }
 
