@@ -11,11 +11,10 @@ use sqlite3_parser::ast::{
 
 use super::call::Call;
 use super::decimals;
-use super::digits::{self, Digits, Site};
+use super::digits::{self, Digits, Need, Site};
 use super::field_indexes::path_column;
 use super::operand::{Labeled, Operand, Sources, trees};
 use super::state::{Column, Rewriter, Usage};
-use super::strict;
 use super::types::{Constant, Role, Type};
 use crate::errors::{Result, syntax_error};
 use crate::interface::Comparison;
@@ -147,10 +146,12 @@ impl<'a> Rewriter<'a> {
             }),
             Expr::Collate(inner, name) => {
                 let name = self.collation_name(name)?;
-                self.expr(inner).map(|inner| {
-                    let sql = inner.sql.within(Shape::Collate(name)).within(Shape::Row);
-                    Operand { sql, explicit_collation: Some(name), data_of: None, ..inner }
-                })
+                let mut inner = self.expr(inner)?;
+                // A comparison with text uses the written form in place of the value.
+                for sql in inner.digits.written.iter_mut().chain([&mut inner.sql]) {
+                    *sql = sql.within(Shape::Collate(name)).within(Shape::Row);
+                }
+                Ok(Operand { explicit_collation: Some(name), data_of: None, ..inner })
             }
             Expr::Cast { expr, type_name } => self.cast(expr, type_name.as_ref()),
             Expr::Case { base, when_then_pairs, else_expr } => {
@@ -217,10 +218,11 @@ impl<'a> Rewriter<'a> {
             Expr::Like { lhs, not, op, rhs, escape } => {
                 let (left, pattern) = (self.expr(lhs)?, self.expr(rhs)?);
                 check_pattern(&left, &pattern)?;
-                let left = strict::with_boolean_words(&left, &pattern).unwrap_or(left);
+                let needs_written = escape.is_some() || may_match_non_strings(&pattern);
+                let value = if needs_written { left.as_string() } else { left.sql };
                 let escape = escape.map(|escape| self.expr(escape)).transpose()?;
                 let escape = escape.map_or_else(Sql::default, |it| sql!(" ESCAPE {}", it.sql));
-                (sql!("({} {} {}{})", left.sql, keywords(op), pattern.sql, escape), *not)
+                (sql!("({} {} {}{})", value, keywords(op), pattern.as_string(), escape), *not)
             }
             _ => return Err(syntax_error("RAISE() may only be used within a trigger", None)),
         })
@@ -276,7 +278,7 @@ impl<'a> Rewriter<'a> {
             labels,
             is_ordered: string.as_ref().is_some_and(is_ordered),
         }));
-        let sources = Sources { has_json: false, has_bytes: value_type == Type::Blob };
+        let sources = Sources { has_bytes: value_type == Type::Blob, ..Sources::default() };
         let mut constant = Operand { spelling, ..Operand::new(sql, value_type) };
         constant.is_boolean_parameter =
             matches!(token.constant().value(self.params), Value::Bool(_));
@@ -318,7 +320,7 @@ impl<'a> Rewriter<'a> {
         let mut result = self.apply(&mut call)?;
         if let (Operator::ArrowRightShift, [json, path]) = (operator, &call.arguments[..]) {
             result.field = self.indexed_field(json, path);
-            result.json = Some(json.sql.infix("->", &path.sql));
+            result.json_path.clone_from(&path.string);
             result.sql = self.table_path(json, path, false).unwrap_or(result.sql);
             result.digits = self.field_digits(json, path, keeps_digits);
         }
@@ -384,7 +386,11 @@ impl<'a> Rewriter<'a> {
                 inner.sql = call!("kimberlite_boolean", inner.unquoted());
             }
             _ if has("INT") => inner.sql = inner.checked_integer(),
-            _ if has("CHAR CLOB TEXT BLOB") => {}
+            _ if has("CHAR CLOB TEXT") => {
+                inner.digits.require(Need::Characters);
+                inner.sql = inner.written();
+            }
+            _ if has("BLOB") => {}
             _ => inner.sql = inner.checked(),
         }
         let declared_type = match () {
@@ -396,14 +402,14 @@ impl<'a> Rewriter<'a> {
         };
         let value_type = cast_type(&inner, declared_type);
         let inputs = [&inner.digits].into_iter().filter(|_| value_type.is_open());
-        let digits = Digits::from(inputs, || inner.written().cast("TEXT"));
+        let digits = Digits::of_string(inputs);
         let cast = Operand::new(inner.sql.cast(declared_type), value_type).scaled_like([&inner]);
         let field = inner.field.filter(|_| declared_type == "TEXT" && !name.contains("BOOL"));
         // The bytes of a string are no longer a JSON value, which a codec may have encoded.
         inner.sources.has_json &= declared_type != "BLOB";
         Ok(Operand {
             declared_type,
-            json: inner.json.filter(|_| declared_type == "TEXT"),
+            json_path: inner.json_path.filter(|_| declared_type == "TEXT"),
             column_collation: inner.column_collation,
             field,
             digits,
@@ -455,6 +461,7 @@ fn cast_type(inner: &Operand, to: &str) -> Type {
         ("BLOB", ..) => Type::Blob,
         ("TEXT", _, Some(_)) => Type::TimeDigits,
         ("TEXT", ..) if inner.is_from_text() => Type::Text,
+        ("TEXT", Type::TextOrUntyped, _) => Type::TextOrUntyped,
         ("TEXT", ..) => Type::Untyped,
         (.., Some(unit)) => Type::Time(Role::Numeric { is_integer }, unit),
         (_, own @ Type::Periods(..), _) => own,
@@ -464,6 +471,15 @@ fn cast_type(inner: &Operand, to: &str) -> Type {
         _ if is_integer => Type::Whole,
         _ => inner.unit().map_or(Type::Number, |unit| Type::Time(Role::TimestampOrDuration, unit)),
     }
+}
+
+/// Whether a pattern could match a JSON boolean or number. Most patterns have other characters.
+fn may_match_non_strings(pattern: &Operand) -> bool {
+    let Some(text) = &pattern.string else { return true };
+    let has_only = |characters: &str| {
+        text.chars().all(|it| "%_*?".contains(it) || characters.contains(it.to_ascii_lowercase()))
+    };
+    text.contains('[') || ["true", "false", "0123456789+-.e"].into_iter().any(has_only)
 }
 
 /// Rejects `timestamp LIKE '2026-01%'`.
