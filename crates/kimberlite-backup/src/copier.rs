@@ -38,7 +38,7 @@ impl Copier {
         let last = match catalogue.large_end {
             0 => None,
             index if index == catalogue.end() => resumed_at.clone(),
-            index => source.read(index).await?.entries.into_iter().next(),
+            index => source.entry(index).await?,
         };
         let uploader = Uploader::new(&catalogue, last.as_ref(), object_bytes)?;
         let erasures = ErasureObjects::list(&catalogue.store, catalogue.generation).await?;

@@ -233,23 +233,34 @@ impl Source {
     }
 
     /// Reads some megabytes of entries from an index on.
-    pub(crate) async fn read(&mut self, from_index: u64) -> Result<Batch, Error> {
+    pub(crate) fn read(&mut self, from_index: u64) -> impl Future<Output = Result<Batch, Error>> {
+        self.read_batch(from_index, READ_BYTES)
+    }
+
+    /// Reads one entry; `None` if the source ends before it.
+    pub(crate) async fn entry(&mut self, index: u64) -> Result<Option<LogEntry>, Error> {
+        let batch = self.read_batch(index, 1).await?;
+        Ok(batch.entries.into_iter().next())
+    }
+
+    /// The first entry may exceed `max_bytes`. A backup returns the rest of an object instead.
+    async fn read_batch(&mut self, from_index: u64, max_bytes: u64) -> Result<Batch, Error> {
         let (log_id, batch) = match &mut self.kind {
             SourceKind::Server(server, latest) => {
-                let (read, bytes) = server.read(request(from_index, READ_BYTES, 0)).await?;
+                let (read, bytes) = server.read(request(from_index, max_bytes, 0)).await?;
                 self.is_encrypted |= read.is_encrypted;
                 let entries = blocking(move || decode_payload(&bytes, from_index)).await?;
                 *latest = read;
                 (latest.log_id, Batch { position: latest.position, entries })
             }
             SourceKind::Folder(folder) => {
-                let mut batch = folder.read(from_index).await;
+                let mut batch = folder.read(from_index, max_bytes).await;
                 // A compaction may have replaced the files.
                 if batch.is_err()
                     && let Ok(reopened) = Folder::open(folder.disk.clone()).await
                 {
                     *folder = reopened;
-                    batch = folder.read(from_index).await;
+                    batch = folder.read(from_index, max_bytes).await;
                 }
                 (folder.log.log_id, batch?)
             }
@@ -380,7 +391,7 @@ impl Folder {
         Ok(self.engine.insert(engine).clone())
     }
 
-    async fn read(&mut self, from_index: u64) -> Result<Batch, Error> {
+    async fn read(&mut self, from_index: u64, max_bytes: u64) -> Result<Batch, Error> {
         let (position, entries) = (self.log.last_index, self.entries.clone());
         if from_index > position {
             return Ok(Batch { position, entries: Vec::new() });
@@ -390,7 +401,7 @@ impl Folder {
         blocking(move || {
             // The removals after the damage are unknown, so nothing could redact their events.
             watch.map_or(Ok(()), |mut watch| watch.poll(&mut |_| Ok(())))?;
-            let mut entries = entries.read(from_index..position + 1, READ_BYTES)?;
+            let mut entries = entries.read(from_index..position + 1, max_bytes)?;
             redactor.redact(&mut entries, engine.compactor())?;
             Ok(Batch { position, entries })
         })

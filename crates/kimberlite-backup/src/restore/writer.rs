@@ -62,7 +62,7 @@ impl RestoreWriter {
         };
         let mut writer = blocking(reopen).await?;
         let Some(last) = writer.history.last.take() else { return Ok(writer) };
-        let original = source.read(last.index).await?.entries.into_iter().next();
+        let original = source.entry(last.index).await?;
         writer.history.last =
             original.filter(|original| is_restored_from(&last, original, tenant_id.is_some()));
         // A copy of the original database has the right entries, but must not keep its id.

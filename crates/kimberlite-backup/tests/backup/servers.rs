@@ -28,6 +28,19 @@ async fn connect(server: &Server) -> (Client, StreamId, Source) {
     (client.clone(), stream, Source::server(client).await.unwrap())
 }
 
+/// A relay to the server, and the number of bytes that have passed it in either direction.
+fn counting_relay(server: &Server) -> (Relay, Arc<AtomicUsize>) {
+    let target = server.local_addr();
+    let transferred = Arc::<AtomicUsize>::default();
+    let counter = transferred.clone();
+    let count: Filter = Arc::new(move |_, bytes| {
+        counter.fetch_add(bytes, Ordering::SeqCst);
+        true
+    });
+    let relay = Relay::start(move |_| Some((target, count.clone()))).unwrap();
+    (relay, transferred)
+}
+
 /// Entries longer than a read and than an object arrive whole, and the server learns how far the
 /// backup has come.
 #[test] // slow
@@ -56,13 +69,7 @@ fn expired_events_are_neither_sent_nor_stored() {
     let place = Place::new();
     Database::open(&place.path("db")).append(100, 30_000).expire(100);
     let server = serve(&place, "db", "127.0.0.1:0");
-    let (target, transferred) = (server.local_addr(), Arc::<AtomicUsize>::default());
-    let counter = transferred.clone();
-    let count: Filter = Arc::new(move |_, bytes| {
-        counter.fetch_add(bytes, Ordering::SeqCst);
-        true
-    });
-    let relay = Relay::start(move |_| Some((target, count.clone()))).unwrap();
+    let (relay, transferred) = counting_relay(&server);
     let check_transfer = || {
         let bytes = transferred.swap(0, Ordering::SeqCst);
         assert!((1..EXPIRED_BYTES / 50).contains(&bytes), "{bytes} bytes");
@@ -99,6 +106,28 @@ fn expired_events_are_neither_sent_nor_stored() {
         .map(|name| entries(&place.path(name)).into_iter().take(position).collect::<Vec<_>>());
     assert!(restored == original && damaged == original);
     ["restored", "damaged"].into_iter().for_each(check_space);
+}
+
+/// An update needs the entries after the large objects again, but transfers them only once.
+#[test]
+fn an_update_transfers_the_tail_once() {
+    const TAIL_BYTES: usize = 8 * 50_000;
+    let place = Place::new();
+    Database::open(&place.path("db")).append(18, 50_000);
+    let options = BackupOptions { object_bytes: 500_000, ..small() };
+    place.back_up_with("db", options).unwrap();
+    assert_eq!(place.objects("large").len(), 1);
+
+    let server = serve(&place, "db", "127.0.0.1:0");
+    let (relay, transferred) = counting_relay(&server);
+    block_on(async {
+        let config = Config::new([relay.address.to_string()]).token("secret");
+        let mut source = Source::server(Client::connect(config).await.unwrap()).await.unwrap();
+        back_up(&mut source, &place.store(), options, &mut |_, _| {}).await.unwrap();
+    });
+    let bytes = transferred.load(Ordering::SeqCst);
+    assert!((TAIL_BYTES..2 * TAIL_BYTES).contains(&bytes), "{bytes} bytes");
+    place.verify().unwrap();
 }
 
 /// A follower keeps up, outlasts a store that is away, and stops when its server comes back with
