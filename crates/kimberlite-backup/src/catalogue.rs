@@ -187,13 +187,16 @@ impl Catalogue {
 
     /// Reads each object whose listed size is unexpected, and fails if it is damaged. Large objects
     /// hold at least `large_bytes`; `expected_bytes` returns the sizes of the others.
+    ///
+    /// The newest object is skipped, because every run begins by reading it.
     pub(crate) async fn check_sizes(
         &self,
         large_bytes: u64,
         expected_bytes: impl Fn(&ObjectName) -> Option<u64>,
     ) -> Result<(), Error> {
         let records = self.store.list(&self.generation.sizes_folder()).await?;
-        for name in &self.objects {
+        let Some((_, older)) = self.objects.split_last() else { return Ok(()) };
+        for name in older {
             let len = self.listed_bytes[name];
             let is_expected = if name.tier == Tier::Large {
                 // Earlier releases wrote no records.

@@ -35,6 +35,27 @@ fn resized_objects_fail_the_run() {
     assert_eq!(place.verify().unwrap().position, database.0.position());
 }
 
+/// Every run reads the newest object, so any change to it fails the run, whatever its tier.
+#[test]
+fn a_changed_newest_object_fails_the_run() {
+    let changes: [fn(&mut Vec<u8>); 3] =
+        [|bytes| bytes[100] ^= 1, |bytes| bytes.truncate(bytes.len() - 8), |bytes| bytes.push(0)];
+    for (tier, event_bytes) in [("large", 60_000), ("small", 1)] {
+        let place = Place::new();
+        let database = Database::open(&place.path("db"));
+        database.append(1, event_bytes);
+        let position = place.back_up("db").unwrap().position;
+        let object = place.objects(tier).pop().unwrap();
+        assert!(object.to_string_lossy().ends_with(&format!("-{position:020}")));
+        let intact = std::fs::read(&object).unwrap();
+        for damage in changes {
+            change(&object, damage);
+            assert_refused(place.back_up("db"), Corruption, tier);
+            std::fs::write(&object, &intact).unwrap();
+        }
+    }
+}
+
 /// Earlier releases recorded no sizes, but an uncompressed large object has a minimum size.
 #[test]
 fn a_truncated_object_without_a_size_record_fails_the_run() {
