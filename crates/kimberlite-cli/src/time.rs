@@ -2,7 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use chrono::{DateTime, SecondsFormat, TimeDelta, Utc};
+use chrono::{DateTime, SecondsFormat, Utc};
+use kimberlite::core::export::TimeText;
 use kimberlite_value::{ParsedTime, TimeHints, TimePrecision};
 
 /// Nanoseconds per second.
@@ -10,13 +11,12 @@ pub(crate) const NS: u64 = 1_000_000_000;
 
 /// Formats nanoseconds since the Unix epoch as RFC 3339 in UTC, to the nanosecond.
 pub(crate) fn rfc3339(timestamp_ns: u64) -> String {
-    let seconds = TimeDelta::seconds((timestamp_ns / NS) as i64);
-    format(DateTime::from_timestamp_nanos((timestamp_ns % NS) as i64) + seconds)
+    TimeText::of_commit(timestamp_ns).as_str().to_string()
 }
 
 /// The same for the time of an event, which may be before 1970.
 pub(crate) fn rfc3339_signed(time_ns: i64) -> String {
-    format(DateTime::from_timestamp_nanos(time_ns))
+    TimeText::of_attribute(time_ns).as_str().to_string()
 }
 
 /// The same for any time.
@@ -26,9 +26,11 @@ pub(crate) fn format(time: DateTime<Utc>) -> String {
 
 /// The same to the millisecond, for people.
 pub(crate) fn short(timestamp_ns: u64) -> String {
-    let text = rfc3339(timestamp_ns);
+    let mut text = rfc3339(timestamp_ns);
     // The text ends in nine digits and a Z.
-    format!("{}Z", &text[..text.len() - 7])
+    text.truncate(text.len() - 7);
+    text.push('Z');
+    text
 }
 
 /// Parses RFC 3339 (`2026-03-01T12:00:00Z`, optionally with a fraction or an offset; a date alone

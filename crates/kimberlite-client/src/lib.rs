@@ -24,6 +24,9 @@ mod cloud_events;
 mod commit_times;
 mod config;
 mod connect_options;
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub mod export;
 mod filter;
 mod flow_control;
 #[cfg(not(target_family = "wasm"))]

@@ -2,16 +2,17 @@
 
 mod event_rows;
 
+use std::fmt::Write;
+
 use clap::ValueEnum;
+use kimberlite::core::export::{for_each_writer_field, push_event};
 use kimberlite::{Attributes, Client, Event, EventSource, Page};
 
 use self::event_rows::EventRows;
 use crate::failure::{CliResult, Failure};
 use crate::output::cloud_events::CloudEventWriter;
-use crate::output::events::{
-    for_each_writer_field, push_json, push_text_attributes, push_text_field,
-};
-use crate::output::{Output, cloud_events, escape};
+use crate::output::events::{push_text_attributes, push_text_field};
+use crate::output::{Output, escape};
 use crate::rows::{self, Provenance, RowFormat};
 use crate::time;
 
@@ -139,12 +140,12 @@ impl EventWriter {
         match self.format {
             EventFormat::Text => self.text(out, event, attributes, origin),
             EventFormat::Ndjson => {
-                push_json(&mut self.line, event, attributes, origin);
+                push_event(&mut self.line, event, attributes, origin);
                 out.line(&self.line)
             }
             EventFormat::Json => {
                 self.line.push_str(if first { "[\n  " } else { ",\n  " });
-                push_json(&mut self.line, event, attributes, origin);
+                push_event(&mut self.line, event, attributes, origin);
                 out.text(&self.line)
             }
             EventFormat::Lines if out.is_terminal && !self.raw => {
@@ -158,7 +159,7 @@ impl EventWriter {
             EventFormat::Raw => out.bytes(event.data),
             EventFormat::CloudEvents => {
                 let line = self.cloud_events.line(event, attributes, origin, &self.source)?;
-                out.line(&if self.raw { line } else { cloud_events::escaped(&line) })
+                out.line(&if self.raw { line } else { escape::json(&line) })
             }
             _ => {
                 self.rows.iter_mut().for_each(|rows| rows.push(event, attributes, origin));
@@ -174,11 +175,16 @@ impl EventWriter {
         attributes: &Attributes<'_>,
         origin: Option<&EventSource<'_>>,
     ) -> CliResult<()> {
-        let mut head = format!("{}\t{}", event.offset, time::short(event.timestamp_ns));
         if let Some(origin) = origin {
-            head = format!("{}\t{}\t{head}", origin.position, escape::text(origin.stream));
+            // Writing to a string cannot fail.
+            let _ = write!(self.line, "{}\t", origin.position);
+            escape::push_text(&mut self.line, origin.stream);
+            self.line.push('\t');
         }
-        self.line = out.styled("2", &head);
+        let _ = write!(self.line, "{}\t{}", event.offset, time::short(event.timestamp_ns));
+        if out.colours {
+            self.line = out.styled("2", &self.line);
+        }
         self.line.push('\t');
         if self.raw {
             out.text(&self.line)?;

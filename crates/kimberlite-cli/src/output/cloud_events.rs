@@ -8,7 +8,6 @@ use kimberlite::{Attributes, Event, EventSource};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::escape;
 use super::id_set::IdSet;
 use crate::failure::{CliResult, Failure};
 
@@ -55,11 +54,15 @@ pub(crate) fn default_source(tenant: u64, stream: &str) -> String {
 }
 
 fn percent_encoded(text: &str, is_kept: fn(&u8) -> bool) -> String {
-    let encode = |byte: u8| match is_kept(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
+    let mut encoded = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        if is_kept(&byte) {
+            encoded.push(char::from(byte));
+        } else {
+            encoded.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    encoded
 }
 
 /// The members by which consumers discard duplicates.
@@ -193,10 +196,4 @@ pub(crate) fn without_origin(metadata: &str) -> Option<String> {
     });
     let kept: Vec<String> = kept.collect();
     (kept.len() < members.len()).then(|| format!("{{{}}}", kept.join(",")))
-}
-
-/// The same JSON value, safe for a terminal.
-pub(crate) fn escaped(line: &str) -> String {
-    // A tab of the data stands between tokens, where JSON has no escapes.
-    line.split('\t').map(escape::json).collect::<Vec<_>>().join("\t")
 }

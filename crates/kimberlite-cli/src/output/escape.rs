@@ -3,16 +3,8 @@
 
 use std::fmt::Write;
 
-/// Whether a character has to be escaped: it controls the terminal, or changes the order or
-/// visibility of surrounding text. Joiners (U+200C, U+200D) belong to words and emoji and are kept.
-pub(crate) fn is_unsafe(c: char) -> bool {
-    c.is_control()
-        || matches!(c,
-            '\u{200B}' | '\u{200E}' | '\u{200F}'
-                | '\u{2028}'..='\u{202E}'
-                | '\u{2060}'..='\u{2069}'
-                | '\u{FEFF}')
-}
+pub(crate) use kimberlite::core::export::is_unsafe;
+use kimberlite::core::export::push_escaped;
 
 /// Appends the escape sequence of one character.
 fn push(out: &mut String, c: char) {
@@ -32,16 +24,7 @@ fn write_code(out: &mut String, code: std::fmt::Arguments<'_>) {
 
 /// Appends text with its unsafe characters escaped.
 pub(crate) fn push_text(out: &mut String, text: &str) {
-    let mut rest = text;
-    while let Some(at) = rest.find(is_unsafe) {
-        out.push_str(&rest[..at]);
-        let mut chars = rest[at..].chars();
-        if let Some(c) = chars.next() {
-            push(out, c);
-        }
-        rest = chars.as_str();
-    }
-    out.push_str(rest);
+    push_escaped(out, text, push);
 }
 
 /// Escapes the unsafe characters of a text.
@@ -64,30 +47,22 @@ pub(crate) fn push_bytes(out: &mut String, bytes: &[u8]) {
 /// Escapes the unsafe characters of a text except line ends and tabs.
 pub(crate) fn lines(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '\n' | '\t' => out.push(c),
-            c if is_unsafe(c) => push(&mut out, c),
-            c => out.push(c),
-        }
-    }
+    push_escaped(&mut out, text, |out, c| match c {
+        '\n' | '\t' => out.push(c),
+        c => push(out, c),
+    });
     out
 }
 
 /// Escapes unsafe characters in JSON. Those that JSON leaves alone (DEL, C1 controls, direction
-/// changes) become the equivalent `\u…`.
+/// changes) become the equivalent `\u…`. Line ends and tabs stand between tokens, where JSON has no
+/// escapes.
 pub(crate) fn json(encoded: &str) -> String {
     let mut out = String::with_capacity(encoded.len());
-    for c in encoded.chars() {
-        if is_unsafe(c) && c != '\n' {
-            let mut units = [0; 2];
-            for unit in c.encode_utf16(&mut units) {
-                write_code(&mut out, format_args!("\\u{unit:04x}"));
-            }
-        } else {
-            out.push(c);
-        }
-    }
+    push_escaped(&mut out, encoded, |out, c| match c {
+        '\n' | '\t' => out.push(c),
+        c => write_code(out, format_args!("\\u{:04x}", c as u32)),
+    });
     out
 }
 
@@ -108,5 +83,6 @@ mod tests {
         assert_eq!(out, "a\\xff\\x1b\\xc3");
         assert_eq!(lines("a\n\tb\x1b"), "a\n\tb\\x1b");
         assert_eq!(json("\"a\u{9b}\u{7f}\u{2028}\""), "\"a\\u009b\\u007f\\u2028\"");
+        assert_eq!(json("[1,\t2]\n"), "[1,\t2]\n");
     }
 }

@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kimberlite::core::export::push_json_string;
 use kimberlite::{Column, QueryResult, ValueRef};
 use serde_json::value::RawValue;
 
@@ -71,15 +72,9 @@ impl RowWriter for JsonWriter {
 /// Embeds JSON in one line, without characters that could control a terminal.
 fn push_json(line: &mut String, json: &str) {
     if serde_json::from_str::<&RawValue>(json).is_err() {
-        return line.push_str(&json_string(json));
+        return push_json_string(line, json);
     }
-    for c in json.chars().filter(|c| !matches!(c, '\t' | '\r' | '\n')) {
-        if escape::is_unsafe(c) {
-            line.extend(c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")));
-        } else {
-            line.push(c);
-        }
-    }
+    line.push_str(&escape::json(&json.replace(['\t', '\r', '\n'], "")));
 }
 
 /// Valid UTF-8 becomes a string; other bytes become an object with base64, which cannot be mistaken
@@ -92,9 +87,9 @@ fn push_value(line: &mut String, value: ValueRef<'_>) {
         ValueRef::Float64(v) if !v.is_finite() => line.push_str("null"),
         ValueRef::Float64(v) => line.push_str(&format!("{v:?}")),
         ValueRef::Bool(v) => line.push_str(if v { "true" } else { "false" }),
-        ValueRef::String(v) => line.push_str(&json_string(v)),
+        ValueRef::String(v) => push_json_string(line, v),
         ValueRef::Bytes(v) => match std::str::from_utf8(v) {
-            Ok(text) => line.push_str(&json_string(text)),
+            Ok(text) => push_json_string(line, text),
             Err(_) => {
                 line.push_str("{\"base64\":\"");
                 STANDARD.encode_string(v, line);

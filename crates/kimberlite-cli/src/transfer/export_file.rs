@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use kimberlite::core::export::push_event;
 use kimberlite::{AsEvent, Attributes, Event, Page};
 use kimberlite_log::os;
 
 use super::{ExportFormat, MAX_LINE_BYTES, raw};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::cloud_events::CloudEventWriter;
-use crate::output::events::push_json;
-use crate::output::{self, cloud_events};
+use crate::output::{self, escape};
 use crate::time;
 
 /// How much is read at a time while searching the last line.
@@ -47,12 +47,20 @@ pub(crate) struct ExportEncoder {
     cloud_events: CloudEventWriter,
     /// The offset that its CloudEvent must state, because counting lines would not find it.
     pub(crate) stated_offset: Option<u64>,
+    /// Reused for every event.
+    line: String,
 }
 
 impl ExportEncoder {
     pub(crate) fn new(format: ExportFormat, source: String, is_for_terminal: bool) -> Self {
-        let cloud_events = CloudEventWriter::default();
-        ExportEncoder { format, source, is_for_terminal, cloud_events, stated_offset: None }
+        ExportEncoder {
+            format,
+            source,
+            is_for_terminal,
+            cloud_events: CloudEventWriter::default(),
+            stated_offset: None,
+            line: String::new(),
+        }
     }
 
     /// Prepares to encode a file's last CloudEvent again, and returns its offset. `counted` has the
@@ -121,21 +129,22 @@ impl ExportEncoder {
         event: &Event<'_>,
         attributes: &Attributes<'_>,
     ) -> CliResult<()> {
-        let mut line = String::new();
+        let line = &mut self.line;
+        line.clear();
         match self.format {
             ExportFormat::Raw => {
                 raw::push_event(out, event, attributes);
                 return Ok(());
             }
-            ExportFormat::Ndjson => push_json(&mut line, event, attributes, None),
+            ExportFormat::Ndjson => push_event(line, event, attributes, None),
             ExportFormat::CloudEvents => {
-                line = self.cloud_events.line(event, attributes, None, &self.source)?;
+                *line = self.cloud_events.line(event, attributes, None, &self.source)?;
                 if self.stated_offset == Some(event.offset) {
                     line.pop();
-                    line += &format!("{OFFSET_MEMBER}{}\"}}", event.offset);
+                    line.push_str(&format!("{OFFSET_MEMBER}{}\"}}", event.offset));
                 }
                 if self.is_for_terminal {
-                    line = cloud_events::escaped(&line);
+                    *line = escape::json(line);
                 }
             }
         }
