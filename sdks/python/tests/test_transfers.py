@@ -21,10 +21,9 @@ from kimberlite import (
     AsyncClient,
     Client,
     DataClass,
-    Event,
     InvalidArgumentError,
     LimitExceededError,
-    Offset,
+    NewEvent,
     OffsetMismatchError,
     OffsetOutOfRangeError,
     Progress,
@@ -56,16 +55,63 @@ def events(count: int, start: int = 0) -> list[bytes]:
 
 
 def test_lines_equal_those_of_the_command(client: Client, stream: StreamId) -> None:
-    """Events are written exactly as in the fixture. `kimberlite export` is tested with it too, so
-    that either can continue a file of the other."""
-    fixture = FIXTURE.read_bytes().splitlines(keepends=True)
-    assert len(fixture) == 6
-    moments = [0, 1772366400123456789, 1709251199999999999, 4102444800000000001]
-    moments += [1772366401000000000, 2**64 - 1]
+    """Apart from offsets and commit times, events are written exactly as in the fixture."""
     client.import_events(stream, FIXTURE)
-    for line, moment, data in zip(fixture, moments, payloads(client, stream)):
-        offset = json.loads(line)["offset"]
-        assert _ndjson.line_of(Event(offset, data, moment)) == line
+    file = io.BytesIO()
+    client.export_events(stream, file)
+    place = re.compile(rb'(?m)^\{"offset":\d+,"timestamp":"[^"]+",')
+    assert place.sub(b"", file.getvalue()) == place.sub(b"", FIXTURE.read_bytes())
+    written = file.getvalue().splitlines()
+    assert [(json.loads(line)["offset"], _ndjson.commit_ns(line)) for line in written] == [
+        (event.offset, event.timestamp_ns) for event in client.events(stream)
+    ]
+
+
+class Unbuffered(io.RawIOBase):
+    """Accepts only a part of each write, like a socket, and nothing beyond its capacity."""
+
+    def __init__(self, capacity: int) -> None:
+        self.capacity = capacity
+        self.content = b""
+        self.largest_write = 0
+
+    def write(self, data: Any, /) -> int | None:
+        self.largest_write = max(self.largest_write, len(data))
+        part = data[: min(300_000, self.capacity - len(self.content))]
+        self.content += part
+        return len(part) or None
+
+
+def test_a_large_page_is_written_in_pieces(client: Client, stream: StreamId) -> None:
+    """The lines of a page are not all in memory at once, and a short write loses none of them."""
+    client.append(stream, [NewEvent(bytes(50_000), subject=str(n)) for n in range(12)])
+    file: Any = Unbuffered(capacity=4 << 20)
+    assert client.export_events(stream, file, to_offset=11).events == 11
+    written = [json.loads(line) for line in file.content.splitlines()]
+    assert [(line["offset"], line["subject"], line["data"]) for line in written] == [
+        (n, str(n), "\0" * 50_000) for n in range(11)
+    ]
+    assert file.largest_write < len(file.content) / 2
+    small: Any = Unbuffered(capacity=1000)
+    with pytest.raises(BlockingIOError):
+        client.export_events(stream, small)
+
+
+def test_an_export_without_the_accelerator() -> None:
+    """The library also writes the lines for an interpreter that cannot use native builtins."""
+    code = r"""
+import io
+from kimberlite import Client, DataClass, _accelerator
+assert _accelerator._bind is None
+with Client.connect(["memory:"], 1) as client:
+    client.create_stream("s", DataClass.NON_PHI)
+    client.append("s", [b"\x1b", b"\xff"])
+    file = io.BytesIO()
+    client.export_events("s", file)
+ends = [line.partition(b'Z",')[2] for line in file.getvalue().splitlines()]
+assert ends == [rb'"data":"\u001b"}', b'"data_base64":"/w=="}'], ends
+"""
+    run_python(code, KIMBERLITE_PURE_PYTHON="1")
 
 
 def test_export_and_import(client: Client, stream: StreamId, tmp_path: Path) -> None:
@@ -225,7 +271,7 @@ def test_other_lines_are_imported_unchanged(client: Client, stream: StreamId) ->
         b'{"data":{"patient":7}}',
         b"[7]",
     ]
-    export = _ndjson.line_of(Event(Offset(7), b"exported", 1772366400123456789))
+    export = b'{"offset":7,"timestamp":"2026-03-01T12:00:00.123456789Z","data":"exported"}\n'
     text = b"\xef\xbb\xbf" + b"\r\n".join(foreign) + b"\n" + export
     client.import_events(stream, io.BytesIO(text))
     assert payloads(client, stream) == [*foreign, b"exported"]

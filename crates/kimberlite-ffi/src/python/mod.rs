@@ -7,7 +7,7 @@
 //!
 //! The exports are private to the SDK's `_accelerator.py` and are not part of the C ABI. After a
 //! release, change their version with any function's arguments, constants or result. A package that
-//! does not find its version uses its Python implementations. The exports of `clock`,
+//! does not find its version uses its Python implementations. The exports of `clock`, `exports`,
 //! `import_lines`, `imports` and `log` have none.
 
 mod api;
@@ -15,6 +15,7 @@ mod batches;
 mod calls;
 mod clock;
 mod events;
+mod exports;
 mod generated_options;
 mod import_lines;
 mod imports;

@@ -41,6 +41,12 @@ class OwnedPage(Owned):
     _free = quick.kmb_page_free
 
 
+class OwnedRecord(Owned):
+    """Owns a KmbRecord."""
+
+    _free = quick.kmb_record_free
+
+
 class OwnedResult(Owned):
     """Owns a KmbQueryResult."""
 

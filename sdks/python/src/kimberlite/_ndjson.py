@@ -1,21 +1,26 @@
-"""Events as lines of JSON, exactly as the command ``kimberlite export`` writes them.
+"""Events as lines of JSON, and how to find the place at which an export continues.
 
-Each line is an object with ``offset``, ``timestamp``, and ``data``, or ``data_base64`` if the data
-is not UTF-8, and then the attributes that the event has. The library reads such lines.
+The library writes the lines, with the formatter of ``kimberlite export``. Each is an object with
+``offset``, ``timestamp``, and ``data``, or ``data_base64`` if the data is not UTF-8, and then the
+attributes that the event has.
 """
 
 from __future__ import annotations
 
-import base64
 import datetime
 import json
 import os
 import re
-from typing import BinaryIO, Final
+from collections.abc import Iterator
+from ctypes import byref, c_size_t, c_uint32, c_void_p
+from functools import cache
+from typing import BinaryIO, Callable, Final, cast
 
-from kimberlite._attributes import NO_VALUES, values_of
+from kimberlite._accelerator import private_function
 from kimberlite._generated import InvalidArgumentError, Limit, SystemEventType
-from kimberlite.types import Event
+from kimberlite._generated_abi import PAGE, RECORD
+from kimberlite._memory import Owned, OwnedRecord
+from kimberlite._native import check, string_at
 
 _MAX_TEXT_BYTES: Final = Limit.EVENT_BYTES + 3 * Limit.ATTRIBUTE_BYTES + Limit.METADATA_BYTES
 # In JSON, a byte takes at most six.
@@ -28,55 +33,30 @@ _EPOCH: Final = datetime.datetime(1970, 1, 1)
 
 # The beginning of every line of an export.
 _LINE_BEGINS: Final = b'{"offset":'
-_ATTRIBUTES: Final = ("type", "subject", "event_id", "time", "metadata")
-_MOMENT: Final = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(?:Z|([+-]\d\d:\d\d))")
+_COMMIT_TIME: Final = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)\.(\d{9})Z", re.ASCII)
 _FIRST: Final = re.compile(rb'\{"offset":(\d+),')
-# Characters that JSON does not escape, but that control a terminal, or reverse or hide text.
-_UNSAFE: Final = re.compile("[\x7f-\x9f\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]")
-_to_json: Final = json.JSONEncoder(ensure_ascii=False).encode
 
 
-def line_of(event: Event) -> bytes:
-    """Returns an event's line, including the newline."""
-    offset, data, timestamp_ns = event
-    head = f'{{"offset":{offset},"timestamp":"{rfc3339(timestamp_ns)}",'
-    tail = "" if values_of(event) == NO_VALUES else _attribute_members(event)
-    try:
-        text = data.decode()
-    except UnicodeDecodeError:
-        return f'{head}"data_base64":"{base64.b64encode(data).decode()}"{tail}}}\n'.encode()
-    return f'{head}"data":{_quoted(text)}{tail}}}\n'.encode()
+@cache
+def _export_lines() -> Callable[..., int]:
+    inputs = c_void_p, c_size_t, c_size_t
+    function = private_function("export_lines", c_uint32, *inputs, c_void_p, c_void_p, c_void_p)
+    return cast("Callable[..., int]", function)
 
 
-def _attribute_members(event: Event) -> str:
-    time = None if event.time_ns is None else rfc3339(event.time_ns)
-    texts = event.type, event.subject, event.event_id, time, event.metadata_json
-    return "".join(f',"{name}":{_quoted(text)}' for name, text in zip(_ATTRIBUTES, texts) if text)
+def event_count(page: Owned) -> int:
+    """Returns the number of events in a KmbPage."""
+    return int(PAGE.unpack(string_at(page, PAGE.size))[0])
 
 
-def _quoted(text: str) -> str:
-    quoted = _to_json(text)
-    if not text.isascii() or "\x7f" in text:
-        return _UNSAFE.sub(lambda found: f"\\u{ord(found[0]):04x}", quoted)
-    return quoted
-
-
-def rfc3339(timestamp_ns: int) -> str:
-    """Formats a time in UTC with nanoseconds, which Python's own types do not have."""
-    seconds, ns = divmod(timestamp_ns, _NS)
-    return f"{(_EPOCH + datetime.timedelta(seconds=seconds)).isoformat()}.{ns:09d}Z"
-
-
-def _time_ns(text: object) -> int | None:
-    """Reads a time that has exactly the form that an export writes, and fits an attribute."""
-    if not isinstance(text, str) or not (found := _MOMENT.fullmatch(text)):
-        return None
-    try:
-        seconds = (datetime.datetime.fromisoformat(found[1]) - _EPOCH) // _SECOND
-        time_ns = seconds * _NS + int(found[2] or 0)
-        return time_ns if rfc3339(time_ns) == text and -(2**63) <= time_ns < 2**63 else None
-    except ValueError, OverflowError:
-        return None
+def lines_of(page: Owned, count: int) -> Iterator[bytes]:
+    """Yields the lines of a KmbPage's first events, many at a time and with their newlines."""
+    done = c_size_t()
+    while done.value < count:
+        lines, detail = OwnedRecord(), c_void_p()
+        outputs = byref(lines), byref(done), byref(detail)
+        check(_export_lines()(page, done.value, count, *outputs), detail)
+        yield string_at(*RECORD.unpack(string_at(lines, RECORD.size)))
 
 
 def last_line(file: BinaryIO, name: str) -> tuple[int, bytes]:
@@ -125,7 +105,7 @@ def first_erased(file: BinaryIO, erased: list[range]) -> int | None:
             current = next(ranges, None)
         if current is None:
             break
-        if offset in current and json.loads(line).get("type") != SystemEventType.ERASED:
+        if offset in current and not is_tombstone(line):
             return offset
     return None
 
@@ -141,16 +121,30 @@ def offset_of(line: bytes, name: str) -> int:
     raise InvalidArgumentError(f"{name}: the last line was not written by an export") from None
 
 
+def is_tombstone(line: bytes) -> bool:
+    """Returns whether a line of an export stands for an erased event."""
+    return bool(json.loads(line).get("type") == SystemEventType.ERASED)
+
+
 def commit_ns(line: bytes) -> int | None:
-    """Returns the commit time in a line that ``offset_of`` has accepted."""
-    return _time_ns(json.loads(line).get("timestamp"))
+    """Returns the commit time in a line that ``offset_of`` accepts, if an export wrote it."""
+    text = json.loads(line).get("timestamp")
+    if not isinstance(text, str) or not (found := _COMMIT_TIME.fullmatch(text)):
+        return None
+    try:
+        seconds = (datetime.datetime.fromisoformat(found[1]) - _EPOCH) // _SECOND
+    except ValueError:
+        return None
+    return seconds * _NS + int(found[2])
 
 
 __all__ = [
     "commit_ns",
+    "event_count",
+    "first_erased",
     "first_offset",
+    "is_tombstone",
     "last_line",
-    "line_of",
+    "lines_of",
     "offset_of",
-    "rfc3339",
 ]

@@ -149,6 +149,10 @@ class Read(Operation[Page]):
         return page
 
 
+def _take_page(completion: Completion) -> Owned | None:
+    return completion.take(OwnedPage()) if completion.result else None
+
+
 class Reader:
     """Reads a stream page by page; closed when it is collected."""
 
@@ -172,6 +176,10 @@ class Reader:
     def next(self) -> Operation[Page | None]:
         """Reads the next page; None at the end."""
         return Operation(quick.kmb_submit_reader_next, self._handle, (), self._decode)
+
+    def next_undecoded(self) -> Operation[Owned | None]:
+        """Like ``next``, but returns the KmbPage, which another function of the library takes."""
+        return Operation(quick.kmb_submit_reader_next, self._handle, (), _take_page)
 
     def _decode(self, completion: Completion) -> Page | None:
         if not completion.result:

@@ -11,7 +11,7 @@ from typing import Callable, Final, TypeVar
 from kimberlite._completions import Operation
 from kimberlite._generated import InvalidArgumentError
 from kimberlite._generated_abi import FIELD_BYTES, FIELD_NUMBER, RECORD
-from kimberlite._memory import Owned
+from kimberlite._memory import OwnedRecord
 from kimberlite._native import check, quick, string_at, u64, utf8, waiting
 from kimberlite._operations import call_options, flag
 
@@ -65,10 +65,6 @@ def _field(name: str, value: int | bytes) -> bytes:
     if isinstance(value, int):
         return start + _VALUE.pack(FIELD_NUMBER, value)
     return start + _VALUE.pack(FIELD_BYTES, len(value)) + value
-
-
-class _OwnedRecord(Owned):
-    _free = quick.kmb_record_free
 
 
 class AdminOperation(Operation[Reader]):
@@ -134,7 +130,7 @@ class Invocation:
         return operation
 
     def run_offline(self) -> Reader:
-        result, detail = _OwnedRecord(), ctypes.c_void_p()
+        result, detail = OwnedRecord(), ctypes.c_void_p()
         outputs = ctypes.byref(result), ctypes.byref(detail)
         code = waiting.kmb_invoke_offline(self._number, self._record, len(self._record), *outputs)
         check(code, detail)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
+import errno
 import gzip
 import io
 import os
 import stat
 import sys
 from collections.abc import AsyncIterable, Callable, Iterable, Iterator, Sized
+from contextlib import closing
 from functools import partial
 from io import BufferedIOBase
 from itertools import islice
@@ -33,18 +35,21 @@ from kimberlite._generated import (
 )
 from kimberlite._import_lines import read_lines
 from kimberlite._imports import ImportState, events_of, import_batch
+from kimberlite._memory import Owned
 from kimberlite._native import u64
 from kimberlite._ndjson import (
     commit_ns,
+    event_count,
     first_erased,
     first_offset,
+    is_tombstone,
     last_line,
-    line_of,
+    lines_of,
     offset_of,
 )
 from kimberlite._progress import Progress, ProgressChoice, Reporter
 from kimberlite._steps import RunStep
-from kimberlite.types import Offset, Page, StreamId, StreamInfo
+from kimberlite.types import Offset, StreamId, StreamInfo
 
 PathOrFile = Union[str, "os.PathLike[str]", BinaryIO, BufferedIOBase]
 """A file name, or a file opened in binary mode."""
@@ -91,10 +96,10 @@ class TransferStream:
         """Returns information about the stream."""
         return await self.step(reads.stream_info(self.client, self.stream_id, self.timeout_ms))
 
-    async def read(self, offset: int, count: int) -> Page:
-        """Reads at most this many events."""
-        call = operations.call_options(self.timeout_ms)
-        return await self.step(reads.Read(self.client, self.stream_id, offset, count, call))
+    def reader(self, offset: int, page_events: int) -> reads.Reader:
+        """Opens a reader at an offset, which the caller has to close."""
+        selection = reads.Selection(self.stream_id, offset)
+        return reads.Reader(self.client, selection, page_events, 0, self.timeout_ms)
 
     async def erased(self) -> list[range]:
         """Returns the ranges of erased offsets, sorted by their start."""
@@ -398,6 +403,18 @@ async def _check(
     batches.rewind()
 
 
+def _write_all(file: BinaryIO | io.RawIOBase, data: bytes) -> None:
+    """Writes all of the data, although a file without a buffer may accept only a part per call."""
+    if not isinstance(file, io.RawIOBase):
+        file.write(data)
+        return
+    while data:
+        written = file.write(data)
+        if written is None:
+            raise BlockingIOError(errno.EAGAIN, "the file is full and does not block")
+        data = data[written:]
+
+
 class _Sink:
     """The file that an export writes."""
 
@@ -454,12 +471,11 @@ class _Sink:
         self._file.truncate(length)
         self._file.seek(length)
 
-    def write(self, page: Page, count: int) -> None:
-        """Writes the first events of a page."""
-        for event in islice(page, count):
-            line = line_of(event)
-            self._file.write(line)
-            self.bytes += len(line)
+    def write(self, page: Owned, count: int) -> None:
+        """Writes the first events of a KmbPage."""
+        for lines in lines_of(page, count):
+            _write_all(self._file, lines)
+            self.bytes += len(lines)
 
     def finish(self) -> None:
         """Flushes the file, and syncs it to disk if the export opened it."""
@@ -513,18 +529,12 @@ async def export_events(
     reader: reads.Reader | None = None
     try:
         start = offset = await _continued(stream, sink, first, end, keep_erased)
-        reader = reads.Reader(
-            stream.client,
-            reads.Selection(stream.stream_id, offset),
-            page_events,
-            0,
-            stream.timeout_ms,
-        )
+        reader = stream.reader(offset, page_events)
         while offset < end:
-            page = await stream.step(reader.next())
+            page = await stream.step(reader.next_undecoded())
             if page is None:
                 break
-            count = min(len(page), end - offset)
+            count = min(event_count(page), end - offset)
             await stream.step(partial(sink.write, page, count))
             offset += count
             reporter.report(Progress(offset - first, end - first, sink.bytes, None))
@@ -540,13 +550,15 @@ async def export_events(
 async def _is_exported(stream: TransferStream, offset: int, line: bytes) -> bool:
     """Returns whether a line is the export of an event. Of a removed one, only times remain."""
     try:
-        page = await stream.read(offset, 1)
+        with closing(stream.reader(offset, 1)) as reader:
+            page = await stream.step(reader.next_undecoded())
     except RemovedError:
         info = await stream.info()
         return info.created_ns <= (commit_ns(line) or 0) <= info.last_timestamp_ns
-    if page and page[0].type == SystemEventType.ERASED:
-        return commit_ns(line) == page[0].timestamp_ns
-    return bool(page) and line_of(page[0]) == line
+    if page is None:
+        return False
+    [stored] = lines_of(page, 1)
+    return stored == line or (is_tombstone(stored) and commit_ns(stored) == commit_ns(line))
 
 
 async def _continued(
