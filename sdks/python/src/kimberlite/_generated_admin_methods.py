@@ -1172,13 +1172,10 @@ class AdminMethods:
         timeout_ms: int | None = None,
     ) -> list[StreamInfo]:
         """Lists the tenant's streams, ordered by id."""
-        from kimberlite._records import Invocation, Reader
-        from kimberlite._results import read_stream_info
+        from kimberlite._reads import list_streams
 
-        call = Invocation(53)
-        operation = call.operation("list_streams", self._handle, timeout_ms)
-        result: Reader = self._queue.run(operation)
-        return list(result.elements(lambda r: read_stream_info(r.nested())))
+        result: list[StreamInfo] = self._queue.run(list_streams(self._handle, timeout_ms))
+        return result
 
     def list_readers(
         self: Any,

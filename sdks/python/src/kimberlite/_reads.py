@@ -42,22 +42,35 @@ def past(as_of: int | datetime.datetime | None, as_of_time_ns: int | None) -> tu
     return u64(as_of, "as_of") or 1, 0
 
 
-def _decode_stream(completion: Completion) -> StreamInfo:
+def _decode_streams(completion: Completion) -> list[StreamInfo]:
     from kimberlite._results import StreamInfo
 
-    address, _ = STREAM_LIST.unpack(string_at(completion.result, STREAM_LIST.size))
-    fields = STREAM_INFO.unpack(string_at(address, STREAM_INFO.size))
-    stream_id, next_offset, created_ns, last_ns, data_bytes, name, size, data_class, head = fields
-    return StreamInfo(
-        StreamId(stream_id),
-        string_at(name, size).decode(),
-        DataClass(data_class),
-        Offset(next_offset),
-        created_ns,
-        last_ns,
-        data_bytes,
-        head,
-    )
+    address, count = STREAM_LIST.unpack(string_at(completion.result, STREAM_LIST.size))
+    streams = []
+    for fields in STREAM_INFO.iter_unpack(string_at(address, count * STREAM_INFO.size)):
+        stream_id, end, created_ns, last_ns, data_bytes, name, size, data_class, head = fields
+        info = StreamInfo(
+            StreamId(stream_id),
+            string_at(name, size).decode(),
+            DataClass(data_class),
+            Offset(end),
+            created_ns,
+            last_ns,
+            data_bytes,
+            head,
+        )
+        streams.append(info)
+    return streams
+
+
+def _decode_stream(completion: Completion) -> StreamInfo:
+    return _decode_streams(completion)[0]
+
+
+def list_streams(client: int, timeout_ms: int | None) -> Operation[list[StreamInfo]]:
+    """A tenant can have many streams, and their array decodes much faster than a record."""
+    arguments = (call_options(timeout_ms),)
+    return Operation(quick.kmb_submit_list_streams, client, arguments, _decode_streams)
 
 
 def stream_info(client: int, stream: int | str, timeout_ms: int | None) -> Operation[StreamInfo]:

@@ -143,19 +143,6 @@ def read_reader_info(r: Reader) -> ReaderInfo:
     return ReaderInfo(name, principal, place, r.number(), r.number(), is_active)
 
 
-def read_stream_info(r: Reader) -> StreamInfo:
-    return StreamInfo(
-        stream_id=StreamId(r.number()),
-        name=r.text(),
-        data_class=DataClass(r.number()),
-        next_offset=Offset(r.number()),
-        created_ns=r.number(),
-        last_timestamp_ns=r.number(),
-        data_bytes=r.number(),
-        head=r.data(),
-    )
-
-
 def read_verification(r: Reader) -> Verification:
     valid, count, bad = r.flag(), r.number(), r.number()
     first_bad = None if bad == NO_OFFSET else Offset(bad)
