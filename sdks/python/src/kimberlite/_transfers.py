@@ -408,11 +408,12 @@ def _write_all(file: BinaryIO | io.RawIOBase, data: bytes) -> None:
     if not isinstance(file, io.RawIOBase):
         file.write(data)
         return
-    while data:
-        written = file.write(data)
+    rest = memoryview(data)
+    while rest:
+        written = file.write(rest)
         if written is None:
             raise BlockingIOError(errno.EAGAIN, "the file is full and does not block")
-        data = data[written:]
+        rest = rest[written:]
 
 
 class _Sink:
