@@ -4,7 +4,7 @@ use std::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use chrono::{DateTime, Datelike, Timelike};
+use kimberlite_client::export::TimeText;
 use kimberlite_client::is_portable_json;
 use kimberlite_wire::Error;
 use serde::Serialize;
@@ -123,22 +123,12 @@ impl JsonWriter {
         self.close("\"");
     }
 
-    /// Writes RFC 3339 without the allocation and the generic formatting of chrono's own method.
+    /// Writes RFC 3339 in UTC, to the nanosecond.
     pub(super) fn time(&mut self, name: &str, unix_ns: i64) {
-        let time = DateTime::from_timestamp_nanos(unix_ns).naive_utc();
-        // A 64-bit count of nanoseconds always has a year of four digits.
-        let mut text = *b"\"0000-00-00T00:00:00.000000000Z\"";
-        let date = [(5, time.year().cast_unsigned()), (8, time.month()), (11, time.day())];
-        let clock = [(14, time.hour()), (17, time.minute()), (20, time.second())];
-        for (mut end, mut rest) in date.into_iter().chain(clock).chain([(30, time.nanosecond())]) {
-            while rest > 0 {
-                end -= 1;
-                text[end] += (rest % 10) as u8;
-                rest /= 10;
-            }
-        }
         self.key(name);
-        self.bytes.extend_from_slice(&text);
+        self.bytes.push(b'"');
+        self.bytes.extend_from_slice(TimeText::of_attribute(unix_ns).as_str().as_bytes());
+        self.bytes.push(b'"');
     }
 
     pub(super) fn base64(&mut self, name: &str, bytes: &[u8]) {
@@ -187,7 +177,7 @@ mod tests {
         for unix_ns in [0, -1, 1_767_225_599_000_000_010, i64::MIN, i64::MAX] {
             let mut json = JsonWriter::default();
             json.time("", unix_ns);
-            let time = DateTime::from_timestamp_nanos(unix_ns);
+            let time = chrono::DateTime::from_timestamp_nanos(unix_ns);
             let expected = time.to_rfc3339_opts(chrono::SecondsFormat::Nanos, true);
             assert_eq!(String::from_utf8(json.bytes).unwrap(), format!("\"{expected}\""));
         }
