@@ -4623,6 +4623,22 @@ KmbError kmb_subscription_next(KmbSubscription *subscription,
                                KmbDetail **detail_out);
 
 /**
+ * Delivers a worker's next event from its last page, without waiting. This is much cheaper than
+ * a new page. Call it after settling, and settle the event that it delivers too.
+ *
+ * Once a worker calls this, its pages can have several events. Only the first is delivered with
+ * the page; never handle another unless this function returns its index. One thread at a time may
+ * consume such a worker. With a batch_size, pages stay batches, and the index is always 0.
+ * INVALID_ARGUMENT if the subscription is not a worker.
+ *
+ * index_out: receives the event's index in the page, or 0 if the caller must discard the page and
+ * take the next one.
+ */
+KmbError kmb_subscription_next_in_page(KmbSubscription *subscription,
+                                       size_t *index_out,
+                                       KmbDetail **detail_out);
+
+/**
  * Subscribes to one stream or to all of them, or opens a named reader. After a lost connection, it
  * resumes without gaps or duplicates. The call's deadline bounds only the opening.
  *

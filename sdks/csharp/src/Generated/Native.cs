@@ -2120,6 +2120,15 @@ namespace Kimberlite.Client
             IntPtr @subscription,
             KmbDetail** @detailOut);
 
+        /// <summary>Delivers a worker's next event from its last page, without waiting. This is
+        /// much cheaper than a new page. Call it after settling, and settle the event that it
+        /// delivers too.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_subscription_next_in_page(
+            IntPtr @subscription,
+            UIntPtr* @indexOut,
+            KmbDetail** @detailOut);
+
         /// <summary>The place after the last page that was taken, where a subscription can resume.
         /// While a call waits for a page, it advances past events that do not match the filter. For
         /// a single stream, only the offset is meaningful.</summary>

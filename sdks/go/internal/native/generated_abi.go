@@ -813,6 +813,7 @@ const (
 	inSubmitVerify
 	inSubmitVerifyLocally
 	inSubscriptionClose
+	inSubscriptionNextInPage
 	inSubscriptionPlace
 	inSubscriptionPoll
 	inSubscriptionSettle
@@ -919,6 +920,7 @@ var symbols = [...]string{
 	"kmb_submit_verify",
 	"kmb_submit_verify_locally",
 	"kmb_subscription_close",
+	"kmb_subscription_next_in_page",
 	"kmb_subscription_place",
 	"kmb_subscription_poll",
 	"kmb_subscription_settle",
@@ -1464,6 +1466,12 @@ func SubmitVerifyLocally(client uintptr, queue uintptr, streamID uint64, call *C
 // SubscriptionClose is kmb_subscription_close: Ends a subscription. Waiting calls get CLOSED; pages stay valid. Closing it again has no effect.
 func SubscriptionClose(subscription uintptr, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubscriptionClose], subscription, uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubscriptionNextInPage is kmb_subscription_next_in_page: Delivers a worker's next event from its last page, without waiting. This is much cheaper than a new page. Call it after settling, and settle the event that it delivers too.
+func SubscriptionNextInPage(subscription uintptr, indexOut *uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubscriptionNextInPage], subscription, uintptr(unsafe.Pointer(indexOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 

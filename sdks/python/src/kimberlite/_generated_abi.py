@@ -756,6 +756,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_subscription_close", c_uint32, (c_void_p, c_void_p)),
     ("kmb_subscription_leave", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_subscription_next", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p)),
+    ("kmb_subscription_next_in_page", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_subscription_open", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_subscription_place", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_subscription_poll", c_uint32, (c_void_p, c_uint32, c_void_p, c_void_p, c_void_p)),

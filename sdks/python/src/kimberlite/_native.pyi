@@ -1240,6 +1240,13 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_subscription_next_in_page(
+        self,
+        subscription: Any,
+        index_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_subscription_open(
         self,
         client: Any,
