@@ -97,6 +97,23 @@ impl Grants {
         self.0.iter().any(|grant| grant.covers(action, class) && grant.matches(name))
     }
 
+    fn for_action(&self, action: Action) -> impl Iterator<Item = &Grant> {
+        self.0.iter().filter(move |grant| grant.actions & action as u8 != 0)
+    }
+
+    /// Whether a grant for an action matches a name, in any data class.
+    pub(crate) fn match_name(&self, action: Action, name: &str) -> bool {
+        self.for_action(action).any(|grant| grant.matches(name))
+    }
+
+    /// The first name or prefix of a grant for an action that follows a name. Both are in lower
+    /// case. If no grant matches `folded`, none matches a name between the two.
+    pub(crate) fn first_name_after(&self, action: Action, folded: &str) -> Option<String> {
+        let later = self.for_action(action).filter(|grant| grant.folded().gt(folded.bytes()));
+        let first = later.min_by(|a, b| a.folded().cmp(b.folded()))?;
+        Some(first.name.to_ascii_lowercase())
+    }
+
     /// Whether a stream of this class could be readable.
     pub(crate) fn read_class(&self, class: DataClass) -> bool {
         self.0.iter().any(|grant| grant.covers(Action::Read, class) && grant.name != AUDIT)
@@ -167,6 +184,11 @@ impl Grant {
 
     fn covers(&self, action: Action, class: DataClass) -> bool {
         self.actions & action as u8 != 0 && self.classes & (1 << class.number()) != 0
+    }
+
+    /// The bytes of its name in lower case.
+    fn folded(&self) -> impl Iterator<Item = u8> {
+        self.name.bytes().map(|byte| byte.to_ascii_lowercase())
     }
 
     /// Grants ignore the case of ASCII letters.

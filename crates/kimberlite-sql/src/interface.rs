@@ -188,6 +188,9 @@ pub struct Plan {
     pub is_positional: bool,
     /// Whether it has a COLLATE clause, so that `=` may accept strings that differ.
     pub has_collation: bool,
+    /// Whether an operand of a table's condition can have a numeric affinity, so that `=` may
+    /// accept different spellings of a number. Only another table's column or a cast has one.
+    pub has_numeric_affinity: bool,
     /// For each of the user's calls, its byte in `sql` and in the user's statement.
     pub(crate) positions: Vec<(usize, usize)>,
     /// The result columns; empty for `EXPLAIN QUERY PLAN` and `DESCRIBE`.

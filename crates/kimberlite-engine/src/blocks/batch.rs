@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kimberlite_log::BlockLocation;
 use kimberlite_wire::Error;
-use kimberlite_wire::block::BlockView;
+use kimberlite_wire::block::{BlockHeader, BlockView};
 use kimberlite_wire::stored_block::{StoredBlock, outline};
 
 use super::loader::BlockLoader;
@@ -154,8 +154,33 @@ impl BlockLoader {
         blocks: &[BlockLocation],
         mut visit: impl FnMut(BlockView<'_>) -> Result<(), Error>,
     ) -> Result<Bytes, Error> {
-        BlockBatch::read(self, blocks)?.into_visible(blocks, |batch, block, tombstone| {
-            visit(batch.visible(self, stream, block, tombstone)?)
+        self.visit_in_place(stream, blocks, |view| visit(*view))
+    }
+
+    /// Like [`BlockLoader::visit`], without a copy of each view. That matters to a scan of blocks
+    /// with one event each, as does checking for removals once for all blocks.
+    pub(crate) fn visit_in_place(
+        &self,
+        stream: &Stream,
+        blocks: &[BlockLocation],
+        mut visit: impl FnMut(&BlockView<'_>) -> Result<(), Error>,
+    ) -> Result<Bytes, Error> {
+        let batch = BlockBatch::read(self, blocks)?;
+        let start = blocks.iter().map(|block| block.first_offset).min().unwrap_or(0);
+        let end = blocks.iter().map(BlockLocation::end_offset).max().unwrap_or(0);
+        let has_no_removals = !stream.has_removed(start..end)
+            && self.later_removals.check(stream.identity.stream_id, start..end).is_ok();
+        batch.into_visible(blocks, |batch, (at, block), tombstone| {
+            let bytes = batch.bytes_of((at, block));
+            if has_no_removals
+                && let Ok(header) = &BlockHeader::decode(bytes)
+                && ExpectedBlock::new(stream, block).matches(header)
+                && let Ok(view) = &header.view(bytes)
+            {
+                return visit(view);
+            }
+            // This also reports and records any damage.
+            visit(&batch.visible(self, stream, (at, block), tombstone)?)
         })
     }
 }

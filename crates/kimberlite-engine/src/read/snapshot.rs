@@ -1,5 +1,9 @@
 //! One consistent view of a tenant's streams: what was visible at a position.
 
+mod directory;
+#[cfg(all(test, not(shuttle)))]
+mod tests;
+
 use std::any::Any;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -12,7 +16,6 @@ use kimberlite_log::partial_reads::PartialReads;
 use kimberlite_log::{AttributeFilter, BlockLocation, Candidates, IndexedField};
 use kimberlite_proof::{Hash, LedgerEntry};
 use kimberlite_sql::ViewDefinition;
-use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{DataClass, Error, ErrorCode, Role, StreamInfo};
 
@@ -28,9 +31,9 @@ use crate::grants::{Action, Grants};
 use crate::options::DEFAULT_AUDIT_WINDOW_MS;
 use crate::permissions;
 use crate::sql::{
-    Attestation, BlockVisitor, ErasureRow, ErasureSource, EventTable, FEW_STREAMS, HoldRow,
-    IndexRow, IndexedPath, NameRange, PathIndex, PolicyRow, PositionedTable, RemovalRow,
-    RetentionRows, SavedView, Snapshot, StreamDirectory, SystemRows, TableRead,
+    Attestation, BlockVisitor, ErasureRow, ErasureSource, EventTable, HoldRow, IndexRow,
+    IndexedPath, NameRange, PathIndex, PolicyRow, PositionedTable, RemovalRow, RetentionRows,
+    SavedView, Snapshot, StreamAccess, StreamDirectory, SystemRows, TableRead,
 };
 use crate::state::{AppliedState, CachedPage, FieldIndex, RequestList, Stream, View, Views};
 use crate::sync::{Mutex, lock};
@@ -93,6 +96,8 @@ impl TenantSnapshot {
     }
 
     fn allows(&self, action: Action, stream: &Stream) -> bool {
+        #[cfg(all(test, not(shuttle)))]
+        tests::count_examined_stream();
         permissions::allows(self.grants.as_ref(), action, stream)
     }
 
@@ -246,6 +251,39 @@ impl Snapshot for TenantSnapshot {
             .filter(|stream| self.allows(Action::Any, stream))
             .map(|stream| self.info(stream))
             .collect()
+    }
+
+    fn stream_info(&self, stream_id: u64) -> Result<Option<StreamInfo>, Error> {
+        let stream = self.applied.catalogue().live(self.tenant_id)?.by_id(stream_id).cloned();
+        let stream = stream.filter(|it| self.allows(Action::Any, it));
+        let stream = stream.filter(|it| it.identity.created_at <= self.position);
+        stream.map(|stream| self.info(&stream)).transpose()
+    }
+
+    fn first_stream_ids(
+        &self,
+        ids: Range<u64>,
+        backwards: bool,
+        count: usize,
+    ) -> Result<Vec<u64>, Error> {
+        let catalogue = self.applied.catalogue();
+        let streams = catalogue.live(self.tenant_id)?.streams_in(ids);
+        let ids = streams.map(|stream| stream.identity.stream_id);
+        Ok(if backwards { ids.rev().take(count).collect() } else { ids.take(count).collect() })
+    }
+
+    fn visit_names(
+        &self,
+        names: &NameRange,
+        access: StreamAccess,
+        max_streams: usize,
+        visit: &mut dyn FnMut(&str, u64),
+    ) -> Result<bool, Error> {
+        let action = match access {
+            StreamAccess::List => Action::Any,
+            StreamAccess::Read => Action::Read,
+        };
+        self.visit_allowed(names, action, max_streams, visit)
     }
 
     fn view(&self, name: &str) -> Option<Arc<dyn SavedView>> {
@@ -488,96 +526,6 @@ impl PresentTenant for TenantSnapshot {
     }
 }
 
-impl StreamDirectory for TenantSnapshot {
-    fn stream_ids(&self) -> Result<Vec<u64>, Error> {
-        let catalogue = self.applied.catalogue();
-        let tenant = catalogue.live(self.tenant_id)?;
-        if self.grants.is_none() {
-            return Ok(tenant.stream_ids());
-        }
-        let readable = tenant.streams_after(0).filter(|stream| self.allows(Action::Read, stream));
-        Ok(readable.map(|stream| stream.identity.stream_id).collect())
-    }
-
-    fn visit_names(
-        &self,
-        names: &NameRange,
-        visit: &mut dyn FnMut(&str, u64),
-    ) -> Result<(), Error> {
-        let catalogue = self.applied.catalogue();
-        let streams = catalogue.live(self.tenant_id)?.names_from(&names.start);
-        for (_, stream) in streams.take_while(|(folded, _)| folded.as_bytes() < &names.end[..]) {
-            if self.allows(Action::Read, stream) {
-                visit(&stream.identity.name, stream.identity.stream_id);
-            }
-        }
-        Ok(())
-    }
-
-    fn candidates(
-        &self,
-        stream_ids: &[u64],
-        filter: &AttributeFilter,
-        may_continue: &dyn Fn() -> bool,
-    ) -> Option<Vec<u64>> {
-        if filter.has_type(ERASED_TYPE.as_bytes()) {
-            return None;
-        }
-        self.loader.index().candidate_streams(stream_ids, filter, self.position, may_continue)
-    }
-
-    fn streams_with(
-        &self,
-        filter: &AttributeFilter,
-        may_continue: &dyn Fn() -> bool,
-    ) -> Option<Vec<u64>> {
-        // Searching a few streams takes less time than listing the newest segment for all tenants.
-        let count = self.applied.catalogue().tenant(self.tenant_id)?.stream_count();
-        (count > FEW_STREAMS && !filter.has_type(ERASED_TYPE.as_bytes())).then_some(())?;
-        let mut ids = self.loader.index().streams_with(filter, self.position, may_continue)?;
-        let catalogue = self.applied.catalogue();
-        let is_listed = |stream: &Arc<Stream>| {
-            stream.identity.tenant_id == self.tenant_id
-                && !stream.is_internal()
-                && self.allows(Action::Read, stream)
-        };
-        ids.retain(|id| catalogue.stream(*id).is_some_and(is_listed));
-        Some(ids)
-    }
-
-    fn spans(&self, stream_ids: &[u64], by_name: bool) -> Vec<(u64, Range<u64>)> {
-        let mut streams: Vec<Arc<Stream>> = {
-            let catalogue = self.applied.catalogue();
-            stream_ids.iter().filter_map(|id| catalogue.stream(*id).cloned()).collect()
-        };
-        if by_name {
-            streams.sort_by(|a, b| a.identity.name.cmp(&b.identity.name));
-        }
-        let span = |s: &Stream| s.identity.created_at + 1..s.last_index().min(self.position) + 1;
-        streams.iter().map(|stream| (stream.identity.stream_id, span(stream))).collect()
-    }
-
-    fn estimate_events(&self, stream_ids: &[u64]) -> u64 {
-        let catalogue = self.applied.catalogue();
-        stream_ids.iter().filter_map(|id| catalogue.stream(*id)).map(|stream| stream.head().0).sum()
-    }
-
-    fn open(&self, stream_id: u64) -> Result<Option<Arc<dyn PositionedTable>>, Error> {
-        let stream = {
-            let catalogue = self.applied.catalogue();
-            catalogue.live(self.tenant_id)?;
-            if catalogue.is_deleted(stream_id) {
-                return Ok(None);
-            }
-            catalogue.client_stream(self.tenant_id, stream_id)?.clone()
-        };
-        if stream.identity.created_at > self.position || !self.allows(Action::Read, &stream) {
-            return Ok(None);
-        }
-        Ok(Some(self.events_of(&stream)?))
-    }
-}
-
 /// The events of a stream from `first_id` to `count`.
 struct StreamSnapshot {
     stream: Arc<Stream>,
@@ -655,8 +603,8 @@ impl EventTable for StreamSnapshot {
         };
         *lock(&self.cached_page) = cached_page;
         locations.drain(..locations.partition_point(|block| block.first_offset < start));
-        let loaded = self.loader.visit(stream, &locations, |view| {
-            visit(&view);
+        let loaded = self.loader.visit_in_place(stream, &locations, |view| {
+            visit(view);
             Ok(())
         });
         loaded.map_err(|error| match error.code {

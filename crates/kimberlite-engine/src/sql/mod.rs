@@ -15,7 +15,8 @@ pub(crate) use kimberlite_sql::execution::field_keys::{PathIndex, canonical_path
 pub(crate) use kimberlite_sql::execution::resources::shared_memory::QueryMemory;
 pub(crate) use kimberlite_sql::execution::running::{Footprint, ScannedEvents};
 pub(crate) use kimberlite_sql::execution::snapshot::{
-    BlockVisitor, FEW_STREAMS, NameRange, PositionedTable, SavedView, StreamDirectory,
+    BlockVisitor, FEW_STREAMS, NameRange, PositionedTable, SavedView, SpanVisitor, StreamAccess,
+    StreamDirectory, StreamSpan, StreamWalk,
 };
 pub(crate) use kimberlite_sql::execution::statement::cache::StatementCache;
 use kimberlite_sql::execution::statement::compiler::NewTable;

@@ -1,6 +1,7 @@
 //! The tenants and their streams.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::offset_set::OffsetSet;
@@ -135,8 +136,39 @@ impl Tenant {
     }
 
     /// Its streams with their folded names, in that order, starting at a folded name.
-    pub(crate) fn names_from(&self, from: &str) -> impl Iterator<Item = (&String, &Arc<Stream>)> {
+    pub(crate) fn names_from<'a>(
+        &'a self,
+        from: &str,
+    ) -> impl Iterator<Item = (&'a String, &'a Arc<Stream>)> + use<'a> {
         self.by_name.range::<str, _>((std::ops::Bound::Included(from), std::ops::Bound::Unbounded))
+    }
+
+    /// Its stream with this id.
+    pub(crate) fn by_id(&self, stream_id: u64) -> Option<&Arc<Stream>> {
+        self.by_id.get(&stream_id)
+    }
+
+    /// Its streams with these ids, in order.
+    pub(crate) fn streams_in(
+        &self,
+        ids: Range<u64>,
+    ) -> impl DoubleEndedIterator<Item = &Arc<Stream>> {
+        self.by_id.range(ids.start.min(ids.end)..ids.end).map(|(_, stream)| stream)
+    }
+
+    /// An id that is above those of its streams that were created before a position, and above no
+    /// other. It is 0 if there are no such streams. Ids ascend in the order of creation.
+    pub(crate) fn first_id_created_from(&self, position: u64) -> u64 {
+        let mut low = 0;
+        let mut high = self.by_id.last_key_value().map_or(0, |(last_id, _)| last_id + 1);
+        while low < high {
+            let middle = u64::midpoint(low, high);
+            match self.by_id.range(middle..).next() {
+                Some((id, stream)) if stream.identity.created_at < position => low = id + 1,
+                _ => high = middle,
+            }
+        }
+        low
     }
 
     /// The ids of its streams, in order.

@@ -49,6 +49,30 @@ impl StreamChanges {
         page.inspect(|(key, _)| *cursor = **key).map(|(_, stream)| stream.clone()).collect()
     }
 
+    /// At most `limit` streams before a cursor whose last block is at `first_position` or later,
+    /// newest first. Moves the cursor back.
+    pub(crate) fn page_back(
+        &self,
+        cursor: &mut (u64, u64),
+        first_position: u64,
+        limit: usize,
+    ) -> Vec<Arc<Stream>> {
+        let streams = lock(&self.streams);
+        let earlier = streams.range(..*cursor).rev().take(limit);
+        let page = earlier.take_while(|(key, _)| key.0 >= first_position);
+        page.inspect(|(key, _)| *cursor = **key).map(|(_, stream)| stream.clone()).collect()
+    }
+
+    /// The streams with ids below `end_id` that have a block at this position or a later one.
+    pub(crate) fn since_below(&self, position: u64, end_id: u64) -> Vec<Arc<Stream>> {
+        if end_id == 0 {
+            return Vec::new();
+        }
+        let streams = lock(&self.streams);
+        let changed = streams.range((position, 0)..).filter(|(key, _)| key.1 < end_id);
+        changed.map(|(_, stream)| stream.clone()).collect()
+    }
+
     /// The streams that pass a filter and have a block at this position or a later one.
     pub(crate) fn since(&self, position: u64, filter: &EventFilter) -> Vec<Arc<Stream>> {
         self.first_since(position, filter, usize::MAX)

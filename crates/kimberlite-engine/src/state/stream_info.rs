@@ -24,9 +24,9 @@ impl Stream {
         index: &LogIndex,
         position: u64,
     ) -> Result<(StreamInfo, Option<BlockLocation>), Error> {
-        let genesis = StreamInfo { head: self.identity.genesis(), ..self.bare_info() };
+        let genesis = || StreamInfo { head: self.identity.genesis(), ..self.bare_info() };
         let last = match self.last_at(index, position)? {
-            None => return Ok((genesis, None)),
+            None => return Ok((genesis(), None)),
             Some(LastBlock::Older(last)) => last,
             Some(LastBlock::Newest { end_offset }) => {
                 let blocks = self.blocks();
@@ -40,7 +40,7 @@ impl Stream {
                     Some(LastBlock::Newest { .. }) => {
                         return Ok((self.info_of(&self.blocks()), None));
                     }
-                    None => return Ok((genesis, None)),
+                    None => return Ok((genesis(), None)),
                 }
             }
         };
@@ -48,7 +48,7 @@ impl Stream {
             next_offset: last.end_offset(),
             last_timestamp_ns: last.timestamp_ns,
             data_bytes: self.data_bytes_before(index, last.end_offset())?,
-            ..genesis
+            ..genesis()
         };
         Ok((info, Some(last)))
     }

@@ -73,6 +73,7 @@ mod sql_position_order;
 mod sql_safety;
 mod sql_signatures;
 mod sql_sorting;
+mod sql_streams;
 mod sql_strict;
 mod sql_subjects;
 mod sql_support;

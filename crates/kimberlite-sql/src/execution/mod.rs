@@ -20,8 +20,8 @@ use rusqlite::ffi;
 use field_keys::PathIndex;
 use resources::limits::QueryLimits;
 use snapshot::{
-    EventTable, FEW_STREAMS, NameRange, PositionedTable, SavedView, Snapshot, StreamDirectory,
-    TableRead,
+    EventTable, FEW_STREAMS, NameRange, PositionedTable, SavedView, Snapshot, StreamAccess,
+    StreamDirectory, StreamSpan, StreamWalk, TableRead,
 };
 
 /// The encoding of every text that SQLite gets.

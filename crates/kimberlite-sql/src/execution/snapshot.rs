@@ -19,8 +19,48 @@ pub trait Snapshot: Send + Sync {
     /// The stream with this name, whatever the case of its ASCII letters, if there is one.
     fn stream(&self, name: &str) -> Result<Option<Arc<dyn EventTable>>, Error>;
 
-    /// Every stream by id: the rows of the table `_streams`.
+    /// Every stream by id: the rows of the table `_streams`, which the next three methods search.
     fn streams(&self) -> Result<Vec<StreamInfo>, Error>;
+
+    /// One of [`Snapshot::streams`].
+    #[doc(hidden)]
+    fn stream_info(&self, stream_id: u64) -> Result<Option<StreamInfo>, Error> {
+        Ok(self.streams()?.into_iter().find(|info| info.stream_id == stream_id))
+    }
+
+    /// The first `count` ids of streams in a range, from its start or, if `backwards`, from its
+    /// end. They can include streams that the snapshot does not show.
+    #[doc(hidden)]
+    fn first_stream_ids(
+        &self,
+        ids: Range<u64>,
+        backwards: bool,
+        count: usize,
+    ) -> Result<Vec<u64>, Error> {
+        let all = self.streams()?.into_iter().map(|info| info.stream_id);
+        let ids = all.filter(|stream_id| ids.contains(stream_id));
+        Ok(if backwards { ids.rev().take(count).collect() } else { ids.take(count).collect() })
+    }
+
+    /// Passes the name and id of each stream in a range to `visit`, which must not block. They can
+    /// include streams that are newer than the snapshot. Returns false if it has given up, which it
+    /// may do after examining `max_streams`.
+    #[doc(hidden)]
+    fn visit_names(
+        &self,
+        names: &NameRange,
+        _access: StreamAccess,
+        _max_streams: usize,
+        visit: &mut dyn FnMut(&str, u64),
+    ) -> Result<bool, Error> {
+        for info in self.streams()? {
+            let folded = info.name.to_ascii_lowercase();
+            if folded >= names.start && folded.as_bytes() < &names.end[..] {
+                visit(&info.name, info.stream_id);
+            }
+        }
+        Ok(true)
+    }
 
     /// The tenant's audit stream, if the caller may read it.
     fn audit(&self) -> Result<Option<Arc<dyn EventTable>>, Error>;
@@ -189,9 +229,8 @@ pub trait StreamDirectory: Send + Sync {
     /// The ids of all streams, in order.
     fn stream_ids(&self) -> Result<Vec<u64>, Error>;
 
-    /// Passes the name and id of each stream in a range to `visit`, which must not block.
-    fn visit_names(&self, names: &NameRange, visit: &mut dyn FnMut(&str, u64))
-    -> Result<(), Error>;
+    /// About how many streams the tenant has.
+    fn stream_count(&self) -> u64;
 
     /// Those of the ascending ids whose events may pass a filter; `None` if that is unknown.
     fn candidates(
@@ -210,15 +249,48 @@ pub trait StreamDirectory: Send + Sync {
         None
     }
 
-    /// Each of these streams with a range that contains the positions of all its events. They keep
-    /// their order, or are sorted by name.
-    fn spans(&self, stream_ids: &[u64], by_name: bool) -> Vec<(u64, Range<u64>)>;
+    /// Visits each of these streams, in this order.
+    fn visit_spans(&self, stream_ids: &[u64], visit: SpanVisitor<'_>);
+
+    /// The position that separates the events before a commit time from the others, which begin
+    /// there.
+    fn first_position_from(&self, timestamp_ns: u64) -> Result<u64, Error>;
+
+    /// Starts listing the streams that may have events at these positions, for a scan in this
+    /// direction.
+    fn walk(&self, positions: Range<u64>, backwards: bool) -> Result<Box<dyn StreamWalk>, Error>;
 
     /// An upper bound on the number of events in these streams.
     fn estimate_events(&self, stream_ids: &[u64]) -> u64;
 
     /// The events of a stream; `None` if it is newer than the snapshot.
     fn open(&self, stream_id: u64) -> Result<Option<Arc<dyn PositionedTable>>, Error>;
+}
+
+/// A stream, with a range that contains the positions of all its events.
+pub struct StreamSpan<'a> {
+    pub stream_id: u64,
+    pub name: &'a str,
+    pub positions: Range<u64>,
+}
+
+pub type SpanVisitor<'a> = &'a mut dyn FnMut(StreamSpan<'_>);
+
+/// Lists streams in steps, so that a scan which ends early does not pay for the others. Forwards,
+/// their ids ascend. Backwards, a stream can be listed more than once.
+pub trait StreamWalk: Send {
+    /// Visits about `count` further streams. Returns the positions at which the remaining ones can
+    /// have events. The walk has ended if that range is empty.
+    fn visit_next(&mut self, count: usize, visit: SpanVisitor<'_>) -> Result<Range<u64>, Error>;
+}
+
+/// What a statement needs of a stream, which decides which grants make the stream visible.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StreamAccess {
+    /// Its row in `_streams`.
+    List,
+    /// Its events.
+    Read,
 }
 
 /// Up to this many streams are searched one by one, without first asking which of them can match.
@@ -228,6 +300,19 @@ pub const FEW_STREAMS: usize = 64;
 pub struct NameRange {
     pub start: String,
     pub end: Vec<u8>,
+}
+
+impl NameRange {
+    /// The names that begin with a prefix in lower case. No byte of a name is 0xff.
+    pub fn with_prefix(prefix: &str) -> NameRange {
+        NameRange::below(prefix, 0xff)
+    }
+
+    /// The names that begin with `prefix`, and either end there or continue with a byte below
+    /// `next`.
+    pub(crate) fn below(prefix: &str, next: u8) -> NameRange {
+        NameRange { start: prefix.to_string(), end: [prefix.as_bytes(), &[next]].concat() }
+    }
 }
 
 /// A stream that also knows the log positions of its events.

@@ -98,12 +98,12 @@ impl<'a> Rewriter<'a> {
     ) {
         let reads_only_paths = self.references.iter().enumerate().all(|(index, used)| {
             is_one_of(&used.name, "data *")
-                || filter.contains(&index)
-                    && is_one_of(&used.name, "id rowid timestamp timestamp_ns")
+                || filter.contains(&index) && is_one_of(&used.name, "id timestamp timestamp_ns")
         });
         let is_one_table = self.queries == 1 && self.table_aliases.len() == 1;
         // The column's affinity would change values in a window's temporary table.
-        if reads_only_paths && is_one_table && !self.statement.words.contains_key("over") {
+        let has_window = self.statement.words.contains_key("over");
+        if reads_only_paths && is_one_table && !has_window && !self.scope().may_read_row_id() {
             for term in terms.filter(|term| *term.sql.shape() == Shape::Bare) {
                 term.sql = term.sql.with_affinity().clone();
                 self.plan.may_group = true;

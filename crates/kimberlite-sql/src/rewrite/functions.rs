@@ -129,7 +129,11 @@ impl<'a> Rewriter<'a> {
             parts.push(base.written.into());
         }
         if let Some(terms) = window.partition_by {
-            parts.push(sql!(" PARTITION BY {}", Sql::list(", ", trees(&self.exprs(terms)?))));
+            let terms = self.exprs(terms)?;
+            if let Some(scope) = self.scopes.last_mut() {
+                scope.note_partition(&terms);
+            }
+            parts.push(sql!(" PARTITION BY {}", Sql::list(", ", trees(&terms))));
         }
         parts.extend(window.order_by.map(|terms| self.order_by(terms, is_ranged)).transpose()?);
         if let Some(frame) = &window.frame_clause {

@@ -24,6 +24,7 @@ mod digits;
 mod expressions;
 mod field_indexes;
 mod functions;
+mod grouping;
 mod joins;
 mod labels;
 mod names;

@@ -38,12 +38,18 @@ impl Scope {
 }
 
 /// The clauses of a block that keeps its order. An alias must not hide that a condition can fail.
-fn guarded(block: &Block, results: &[Column], has_outer_conditions: bool) -> Sql {
+fn guarded(
+    block: &Block,
+    group_hint: Option<Sql>,
+    results: &[Column],
+    has_outer_conditions: bool,
+) -> Sql {
     let result = |name: &str| {
         let column = results.iter().find(|column| column.alias == name)?;
         Some(column.value.sql.clone())
     };
     let mut block = block.clone();
+    block.filter.extend(group_hint);
     let clauses = block.sources.iter_mut().map(|source| &mut source.on).chain([&mut block.filter]);
     for condition in clauses.flatten().filter(|condition| condition.has(Trait::Name)) {
         let inlined = condition.inline(&result);
@@ -70,7 +76,7 @@ impl Rewriter<'_> {
             let widest = results.iter().map(|column| column.value.sql.size()).max().unwrap_or(0);
             let aliases = sql.mentions().into_iter().filter(|it| it.sql.as_column().is_none());
             self.charge(aliases.count().saturating_mul(widest + results.len()))?;
-            let sql = guarded(&scope.block, results, has_outer_conditions);
+            let sql = guarded(&scope.block, scope.group_hint(), results, has_outer_conditions);
             return Ok(Relation { sql, selections, ..Relation::default() });
         }
         let mut uses = clauses.to_vec();
@@ -114,7 +120,7 @@ impl Rewriter<'_> {
         estimate.is_ordered |= !order.steps.is_empty();
         let Rendered { sql, outer_probes } = match &order.steps[..] {
             [] => Rendered {
-                sql: guarded(block, results, has_outer_conditions),
+                sql: guarded(block, scope.group_hint(), results, has_outer_conditions),
                 ..Rendered::default()
             },
             steps => render(&graph, steps, &mut uses, &mut self.plan.lookups),

@@ -10,6 +10,7 @@ use super::decimals::{as_number, decimal};
 use super::digits::{Digits, Need, comparable, opened};
 use super::expressions::{direction, keywords, site, unparenthesized};
 use super::field_indexes::exported_data;
+use super::grouping::only_key;
 use super::operand::{Operand, trees};
 use super::selections::Selection;
 use super::state::{Alias, Column, Cte, Rank, Relation, Rewriter, Scope, Usage};
@@ -455,6 +456,7 @@ impl<'a> Rewriter<'a> {
                         let results = arm.columns.iter_mut().map(|column| &mut column.value);
                         self.offer_grouping(filter, results.chain(&mut groups));
                     }
+                    self.scope().group_key = Some(only_key(&groups, &arm.columns));
                     arm.tail.append(sql!(" GROUP BY {}", Sql::list(", ", trees(&groups))));
                 }
                 if let Some(condition) = having {

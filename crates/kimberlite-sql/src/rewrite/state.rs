@@ -113,6 +113,8 @@ pub(super) struct Scope {
     pub(super) is_filtering: bool,
     /// The named windows, in lower case, that a RANGE frame with a distance extends.
     pub(super) ranged_windows: HashSet<String>,
+    /// The expression by which SQLite would sort its rows into groups or partitions.
+    pub(super) group_key: Option<Sql>,
     /// Each with the position of its table, unless it belongs to a subquery in an expression.
     pub(super) selections: Vec<(Option<usize>, Selection)>,
 }

@@ -9,7 +9,14 @@ pub(crate) fn render(statement: &Sql, plan: &mut Plan) {
     plan.sql = String::with_capacity(statement.size());
     plan.positions.clear();
     plan.has_collation = statement.has(Trait::Collation);
+    plan.has_numeric_affinity = reads_several_tables(statement);
     write(statement, plan);
+}
+
+fn reads_several_tables(statement: &Sql) -> bool {
+    let mentions = statement.mentions();
+    let mut columns = mentions.iter().filter_map(|mention| mention.sql.as_column());
+    columns.next().is_some_and(|first| columns.any(|other| other.table != first.table))
 }
 
 fn write(sql: &Sql, plan: &mut Plan) {
@@ -30,7 +37,10 @@ fn write(sql: &Sql, plan: &mut Plan) {
             join(["(", ", ", ")"], children, plan);
         }
         Shape::Infix(symbol) => join(["(", &format!(" {symbol} "), ")"], children, plan),
-        Shape::Cast(name) => join(["CAST(", "", &format!(" AS {name})")], children, plan),
+        Shape::Cast(name) => {
+            plan.has_numeric_affinity |= *name != "TEXT";
+            join(["CAST(", "", &format!(" AS {name})")], children, plan);
+        }
         Shape::Collate(name) => join(["", "", &format!(" COLLATE {name}")], children, plan),
         Shape::Bare => join(["+", "", ""], children, plan),
         Shape::Row => join(["(", ", ", ")"], children, plan),

@@ -180,11 +180,13 @@ fn streams_of(
             let filter = AttributeFilter::new(&[""; 0], part.subjects);
             return streams_with(&filter, (&**directory, stream_ids), check);
         }
-        let spans = directory.spans(stream_ids, false).into_iter();
-        return spans
-            .filter(|(_, span)| span.end > record.from_position)
-            .map(|(id, _)| id)
-            .collect();
+        let mut changed = Vec::new();
+        directory.visit_spans(stream_ids, &mut |span| {
+            if span.positions.end > record.from_position {
+                changed.push(span.stream_id);
+            }
+        });
+        return changed;
     };
     let catalogue = audited.applied.catalogue();
     let id_of = |name: &&str| {

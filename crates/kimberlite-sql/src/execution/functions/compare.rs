@@ -10,7 +10,7 @@ use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use crate::execution::field_keys::wanted_keys;
 use crate::execution::running::extend_key;
 
-pub(super) const FUNCTIONS: [FunctionDefinition; 14] = [
+pub(super) const FUNCTIONS: [FunctionDefinition; 15] = [
     // Returns 0 if the values are equal.
     function(c"kimberlite_order", -1, |call| {
         integer(scalar(call, 0).zip(scalar(call, 1)).map(|(a, b)| !are_equal(call, a, b)))
@@ -39,8 +39,9 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 14] = [
                 .try_fold(0, |key, at| Some(extend_key(key, Some(scalar(call, at)?)))),
         )
     }),
-    // Tables use it as a hint; see `tables::field_probe`.
+    // Tables use these as hints; see `tables::field_probe` and `tables::grouped_scan`.
     function(c"kimberlite_seek", 2, |_| FunctionResult::Integer(1)),
+    function(c"kimberlite_group", 2, |_| FunctionResult::Integer(1)),
     function(c"kimberlite_field_keys", 2, |call| {
         let keys = wanted_keys(scalar(call, 0), call.integer(1) == 1);
         call.return_text(Vec::from_iter(keys.map(|key| key.to_string())).join(",").as_bytes())

@@ -1,8 +1,9 @@
 //! Reads JSON in events without building a document, and without calling SQLite.
 //!
 //! SQL functions use [`scan`], [`mod@path`] and [`long_integers`]; tables use [`PathColumn`] and
-//! [`JsonScalar`]. Invariant: every result is the one that SQLite gives for the same text, except
-//! that integers beyond 64 bits keep their digits. Text that is not strict JSON is left to SQLite.
+//! [`write_sort_key`]. Invariant: every result is the one that SQLite gives for the same text,
+//! except that integers beyond 64 bits keep their digits. Text that is not strict JSON is left to
+//! SQLite.
 
 mod column;
 pub(super) mod long_integers;
@@ -14,6 +15,6 @@ pub(super) mod scan;
 mod strict_blocks;
 
 pub(crate) use self::column::PathColumn;
-pub(crate) use self::scalar::JsonScalar;
+pub(crate) use self::scalar::{JsonScalar, write_sort_key, write_text_key};
 pub(crate) use self::scan::FoundValue;
 pub(crate) use self::strict_blocks::{is_strict_block, note_strict_block};

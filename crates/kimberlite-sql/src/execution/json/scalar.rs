@@ -1,11 +1,14 @@
 //! JSON values as SQL compares them.
 
-use std::cmp::Ordering;
-
 use super::scan::{self, is_real};
 
-/// A value of strict JSON as `->>` returns it, in SQLite's order.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+/// The first bytes of sort keys, in SQLite's order of the types.
+const NULL_KEY: u8 = 0;
+const NUMBER_KEY: u8 = 1;
+const TEXT_KEY: u8 = 2;
+
+/// A value of strict JSON as `->>` returns it.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum JsonScalar {
     Null,
     Integer(i64),
@@ -32,14 +35,6 @@ impl JsonScalar {
             Some(b'{' | b'[') => written(value, scan::compact)?,
             _ => number(std::str::from_utf8(value).ok()?)?,
         })
-    }
-
-    fn kind(&self) -> u8 {
-        match self {
-            JsonScalar::Null => 0,
-            JsonScalar::Integer(_) | JsonScalar::Real(_) => 1,
-            JsonScalar::Text(_) => 2,
-        }
     }
 }
 
@@ -69,50 +64,53 @@ fn number(text: &str) -> Option<JsonScalar> {
 /// The smallest number that is too large for an integer.
 const LIMIT: f64 = 9_223_372_036_854_775_808.0;
 
-impl Ord for JsonScalar {
-    fn cmp(&self, other: &JsonScalar) -> Ordering {
-        match (self, other) {
-            (JsonScalar::Integer(a), JsonScalar::Integer(b)) => a.cmp(b),
-            (JsonScalar::Real(a), JsonScalar::Real(b)) => {
-                f64::from_bits(*a).total_cmp(&f64::from_bits(*b))
-            }
-            (JsonScalar::Integer(a), JsonScalar::Real(b)) => compare_mixed(*a, f64::from_bits(*b)),
-            (JsonScalar::Real(a), JsonScalar::Integer(b)) => {
-                compare_mixed(*b, f64::from_bits(*a)).reverse()
-            }
-            (JsonScalar::Text(a), JsonScalar::Text(b)) => a.cmp(b),
-            _ => self.kind().cmp(&other.kind()),
+/// Appends bytes that sort as SQLite sorts the value of a part of strict JSON, and that are equal
+/// if the values are. `None` for a string that only SQLite reads.
+#[inline]
+pub(crate) fn write_sort_key(value: &[u8], key: &mut Vec<u8>) -> Option<()> {
+    if let [b'"', inner @ .., b'"'] = value
+        && !inner.contains(&b'\\')
+    {
+        write_text_key(inner, key);
+        return Some(());
+    }
+    match JsonScalar::of(value)? {
+        JsonScalar::Null => key.push(NULL_KEY),
+        JsonScalar::Integer(integer) => write_number_key(integer as f64, integer.into(), key),
+        JsonScalar::Real(bits) => {
+            let real = f64::from_bits(bits);
+            write_number_key(real, real as i128, key);
         }
+        JsonScalar::Text(text) => write_text_key(&text, key),
     }
+    Some(())
 }
 
-impl PartialOrd for JsonScalar {
-    fn partial_cmp(&self, other: &JsonScalar) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
+/// Appends the sort key of a string.
+#[inline]
+pub(crate) fn write_text_key(text: &[u8], key: &mut Vec<u8>) {
+    key.push(TEXT_KEY);
+    key.extend_from_slice(text);
 }
 
-/// Compares an integer with a number that is not one.
-fn compare_mixed(integer: i64, real: f64) -> Ordering {
-    let below = real.floor();
-    if below >= LIMIT {
-        Ordering::Less
-    } else if below < -LIMIT || integer > below as i64 {
-        Ordering::Greater
-    } else {
-        Ordering::Less
-    }
+/// The nearest real orders numbers, and their integer part orders those that share it.
+fn write_number_key(nearest: f64, whole: i128, key: &mut Vec<u8>) {
+    let bits = nearest.to_bits();
+    let sortable = if nearest.is_sign_negative() { !bits } else { bits | (1 << 63) };
+    key.push(NUMBER_KEY);
+    key.extend_from_slice(&sortable.to_be_bytes());
+    key.extend_from_slice(&(whole ^ i128::MIN).to_be_bytes());
 }
 
 #[cfg(test)]
 mod tests {
-    use super::JsonScalar;
+    use super::{JsonScalar, write_sort_key};
 
     /// Values are in SQLite's order: NULL, numbers by their size, texts by their bytes. Values that
     /// are equal in SQL are equal here, however they are written.
     #[test]
     fn values_are_in_order() {
-        let groups: [&[&str]; 17] = [
+        let groups: [&[&str]; 19] = [
             &["", "null"],
             &["-1e400"],
             &["-9223372036854775809.5e3"],
@@ -122,7 +120,9 @@ mod tests {
             &["0", "-0", "false", "-0.0", "0e7"],
             &["0.25", "25e-2"],
             &["1", "true", "1.0"],
+            &["9007199254740992", "9007199254740992.0"],
             &["9007199254740993"],
+            &["9223372036854775806"],
             &["9223372036854775807"],
             &["9.223372036854775808e18"],
             &["\"\"", r#""""#],
@@ -131,15 +131,15 @@ mod tests {
             &["[1,2]", "[1, 2]", r#""[1,2]""#],
             &[r#""a""#, r#""\u0061""#],
         ];
-        let scalars: Vec<Vec<JsonScalar>> = groups
-            .iter()
-            .map(|group| {
-                group.iter().map(|value| JsonScalar::of(value.as_bytes()).unwrap()).collect()
-            })
-            .collect();
-        for (at, group) in scalars.iter().enumerate() {
-            assert!(group.iter().all(|scalar| *scalar == group[0]), "{:?}", groups[at]);
-            for (other, other_group) in scalars.iter().enumerate() {
+        let key_of = |value: &&str| {
+            let mut key = Vec::new();
+            write_sort_key(value.as_bytes(), &mut key).unwrap();
+            key
+        };
+        let keys = groups.map(|group| Vec::from_iter(group.iter().map(key_of)));
+        for (at, group) in keys.iter().enumerate() {
+            assert!(group.iter().all(|key| *key == group[0]), "{:?}", groups[at]);
+            for (other, other_group) in keys.iter().enumerate() {
                 assert_eq!(group[0].cmp(&other_group[0]), at.cmp(&other), "{:?}", groups[at]);
             }
         }

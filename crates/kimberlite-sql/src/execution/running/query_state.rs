@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kimberlite_value::ImpliedUnits;
-use kimberlite_wire::{Error, ErrorCode, StreamInfo, overloaded};
+use kimberlite_wire::{Error, ErrorCode, overloaded};
 use rusqlite::ffi;
 
 use super::current_event::CurrentEvent;
@@ -56,13 +56,14 @@ pub struct QueryState {
     may_group: AtomicBool,
     /// Whether tables may ask the index of attributes.
     may_search: AtomicBool,
+    /// See [`crate::Plan::has_numeric_affinity`].
+    has_numeric_affinity: AtomicBool,
 }
 
 /// What belongs to one query alone.
 #[derive(Default)]
 struct CurrentQuery {
     snapshot: Option<Arc<dyn Snapshot>>,
-    streams: Option<Result<Arc<Vec<StreamInfo>>, Error>>,
     /// The results of [`QueryState::load_once`].
     loaded: Vec<Arc<dyn Any + Send + Sync>>,
     files: Option<Arc<QuerySpace>>,
@@ -100,6 +101,7 @@ impl QueryState {
             indexes: OnceLock::new(),
             may_group: AtomicBool::new(false),
             may_search: AtomicBool::new(false),
+            has_numeric_affinity: AtomicBool::new(true),
         }
     }
 
@@ -354,6 +356,16 @@ impl QueryState {
         self.may_search.store(may_search, Ordering::Relaxed);
     }
 
+    /// Whether SQLite may compare a table's strings as numbers.
+    pub(crate) fn has_numeric_affinity(&self) -> bool {
+        self.has_numeric_affinity.load(Ordering::Relaxed)
+    }
+
+    /// Sets that before the statement runs.
+    pub(crate) fn set_numeric_affinity(&self, has_numeric_affinity: bool) {
+        self.has_numeric_affinity.store(has_numeric_affinity, Ordering::Relaxed);
+    }
+
     #[inline]
     pub fn current_event(&self) -> &CurrentEvent {
         &self.current_event
@@ -372,15 +384,6 @@ impl QueryState {
     /// Whether the statement selects anything.
     pub(crate) fn selects(&self) -> bool {
         self.selects.load(Ordering::Relaxed)
-    }
-
-    /// The rows of `_streams`, made once per query.
-    pub(crate) fn streams(&self) -> Result<Arc<Vec<StreamInfo>>, Error> {
-        if let Some(streams) = &self.query().streams {
-            return streams.clone();
-        }
-        let streams = self.snapshot()?.streams().map(Arc::new);
-        self.query().streams.insert(streams).clone()
     }
 }
 

@@ -79,6 +79,7 @@ impl<'a> Compiler<'a> {
         self.state.set_paths(std::mem::take(&mut self.paths));
         self.state.set_may_group(plan.may_group);
         self.state.set_may_search(!plan.has_row_in);
+        self.state.set_numeric_affinity(plan.has_numeric_affinity);
         // The front end rejects a statement with a NUL.
         let text = CString::new(&*plan.sql).unwrap_or_default();
         let statement = connection
@@ -171,6 +172,7 @@ impl Catalog for Compiler<'_> {
         match (table, column) {
             (_, "subject" | "type") if is_crowded => Index::None,
             (ALL_EVENTS | ACCESS_TABLE, "subject") | (ALL_EVENTS, "position") => Index::Selective,
+            (STREAM_LIST, "id" | "name") => Index::Selective,
             (ACCESS_TABLE, "principal" | "fingerprint" | "acting_for") => Index::Selective,
             (ALL_EVENTS, "stream" | "id" | "type" | "timestamp" | "timestamp_ns") => Index::Coarse,
             _ if self.stream(table).is_none() => Index::None,

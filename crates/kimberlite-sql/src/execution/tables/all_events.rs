@@ -1,7 +1,8 @@
 //! The table `_events`: the events of all of a tenant's streams except `_audit`.
 //!
-//! A plan is a string: the columns that the statement uses, then `column:operator` for each
-//! operand, in SQLite's numbers. The plan's number has the flags of its order.
+//! A plan is a string: its groups if it has any, the columns that the statement uses, then
+//! `column:operator` for each operand, in SQLite's numbers. The plan's number has the flags of its
+//! order.
 
 use std::cmp::Ordering;
 use std::ffi::{CStr, c_int};
@@ -10,19 +11,20 @@ use std::sync::Arc;
 use kimberlite_wire::Error;
 use rusqlite::ffi;
 
-use super::all_events_scan::{
-    AllEventsScan, COLUMN_POSITION, COLUMN_STREAM, EventScope, FIRST_EVENT_COLUMN,
-};
+use super::all_events_scan::{AllEventsScan, COLUMN_POSITION, COLUMN_STREAM, FIRST_EVENT_COLUMN};
 use super::bounds::{Comparison, KeyColumn, narrow_range};
 use super::columns::{
-    COLUMN_EVENT_ID, COLUMN_ID, COLUMN_SUBJECT, COLUMN_TIME, COLUMN_TIME_NS, COLUMN_TYPE,
-    extra_paths,
+    COLUMN_EVENT_ID, COLUMN_ID, COLUMN_SUBJECT, COLUMN_TIME, COLUMN_TIME_NS, COLUMN_TIMESTAMP,
+    COLUMN_TIMESTAMP_NS, COLUMN_TYPE, extra_paths,
 };
 use super::field_probe::{FIELD_WORD, FieldProbe, is_seek};
+use super::grouped_scan::{GroupPlan, GroupedScan};
 use super::join_scan::{JoinScan, ScanRequest};
+use super::name_conditions::wildcards_of;
 use super::operands::Operands;
 use super::position_merge::TieOrder;
 use super::scan_plan::{comparison_of, key_of};
+use super::stream_listing::EventScope;
 use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use super::wanted::WantedValues;
 use crate::execution::running::QueryState;
@@ -37,22 +39,32 @@ const SCHEMA: &CStr = c"CREATE TABLE x(stream TEXT, position INTEGER, \
 
 /// Counting would visit every stream, so plans assume a large tenant.
 pub(crate) const ASSUMED_EVENTS: f64 = 1e7;
-const ASSUMED_STREAMS: f64 = 1e4;
+pub(super) const ASSUMED_STREAMS: f64 = 1e4;
 
 const BY_POSITION: c_int = 1;
 const THEN_BY_NAME: c_int = 2;
 const DESCENDING: c_int = 4;
 
-/// The flags of a merge that returns the requested order. Without a LIMIT, sorting is faster.
+/// The flags of a merge that returns the requested order. Sorting is faster if the statement needs
+/// all rows.
 fn merged_order(request: &PlanRequest<'_>) -> Option<c_int> {
-    let is_limit = |operator| c_int::from(operator) == ffi::SQLITE_INDEX_CONSTRAINT_LIMIT;
-    request.conditions().iter().find(|(_, operator, _)| is_limit(*operator))?;
     let terms = request.order();
-    let (_, descends) = *terms.first()?;
+    let (first, descends) = *terms.first()?;
+    let is_limit = |operator| c_int::from(operator) == ffi::SQLITE_INDEX_CONSTRAINT_LIMIT;
+    let has_limit = request.conditions().iter().any(|(_, operator, _)| is_limit(*operator));
+    // SQLite asks for this order to compute `max`, and then stops at the first row.
+    let may_be_max = descends && (0..63).contains(&first) && request.used() == 1 << first;
+    if !has_limit && !may_be_max {
+        return None;
+    }
+    // Commit times ascend with positions.
+    let times = [COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS].map(|column| FIRST_EVENT_COLUMN + column);
+    let is_time = |term: &&(c_int, bool)| times.contains(&term.0) && term.1 == descends;
+    let after_times = &terms[terms.iter().take_while(is_time).count()..];
     let merged = [COLUMN_POSITION, COLUMN_STREAM, FIRST_EVENT_COLUMN + COLUMN_ID];
-    let ties = if terms.len() > 1 { THEN_BY_NAME } else { 0 };
+    let ties = if after_times.len() > 1 { THEN_BY_NAME } else { 0 };
     let flags = BY_POSITION | ties | if descends { DESCENDING } else { 0 };
-    merged.map(|column| (column, descends)).starts_with(&terms).then_some(flags)
+    merged.map(|column| (column, descends)).starts_with(after_times).then_some(flags)
 }
 
 /// A condition that narrows a scan.
@@ -79,13 +91,11 @@ impl Condition {
         let comparison = comparison_of(operator);
         Some(match column {
             _ if is_seek(operator) => Condition::Field,
-            COLUMN_STREAM => match (c_int::from(operator), comparison) {
-                (ffi::SQLITE_INDEX_CONSTRAINT_LIKE, _) => Condition::NamePattern(&['%', '_']),
-                (ffi::SQLITE_INDEX_CONSTRAINT_GLOB, _) => Condition::NamePattern(&['*', '?', '[']),
-                (_, Some(Equal)) => Condition::Name,
-                (_, Some(Above | AtLeast)) => Condition::NameBound(Ordering::Less),
-                (_, Some(Below | AtMost)) => Condition::NameBound(Ordering::Greater),
-                (_, None) => return None,
+            COLUMN_STREAM => match comparison {
+                Some(Equal) => Condition::Name,
+                Some(Above | AtLeast) => Condition::NameBound(Ordering::Less),
+                Some(Below | AtMost) => Condition::NameBound(Ordering::Greater),
+                None => Condition::NamePattern(wildcards_of(operator)?),
             },
             COLUMN_POSITION => Condition::Position(comparison?),
             // The row id is not the offset here.
@@ -200,7 +210,8 @@ impl VirtualTable for AllEventsTable {
         if taken.contains(&Condition::Field) {
             text += FIELD_WORD;
         }
-        request.set_plan_text(&text);
+        let groups = GroupPlan::for_hint(request, |further| further.is_empty());
+        request.set_plan_text(&(groups.map(GroupPlan::prefix).unwrap_or_default() + &text));
         // A subject has few events, and a hash join on it would not keep their order.
         let is_few = taken.iter().any(|it| matches!(it, Condition::Subject | Condition::Field));
         let order = merged_order(request).filter(|_| !is_few);
@@ -217,7 +228,7 @@ impl VirtualTable for AllEventsTable {
 
     fn open(&self) -> AllEventsCursor {
         let scan = AllEventsScan::new(Arc::clone(&self.state));
-        AllEventsCursor(JoinScan::new(scan, Arc::clone(&self.state), true))
+        AllEventsCursor(GroupedScan::new(JoinScan::new(scan, Arc::clone(&self.state), true)))
     }
 }
 
@@ -231,11 +242,11 @@ fn parse_plan(text: &str) -> Option<(u64, Vec<Condition>)> {
 }
 
 /// A scan of `_events`.
-pub struct AllEventsCursor(JoinScan<AllEventsScan>);
+pub struct AllEventsCursor(GroupedScan<AllEventsScan>);
 
 impl TableCursor for AllEventsCursor {
     fn state(&self) -> &QueryState {
-        &self.0.state
+        &self.0.scan.state
     }
 
     fn filter(
@@ -244,8 +255,9 @@ impl TableCursor for AllEventsCursor {
         operands: &Operands<'_>,
         may_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error> {
-        let plan = operands.plan_text().and_then(parse_plan);
-        let (columns, conditions) = plan.ok_or_else(|| self.state().memory_exceeded())?;
+        let (groups, text) = GroupPlan::split(operands.plan_text().unwrap_or_default());
+        let (columns, conditions) =
+            parse_plan(text).ok_or_else(|| self.state().memory_exceeded())?;
         let (mut scope, mut searched, mut field) = (EventScope::default(), [None; 2], None);
         let (mut other_subject, mut event_ids) = (None, None);
         for (number, condition) in conditions.into_iter().enumerate() {
@@ -277,7 +289,7 @@ impl TableCursor for AllEventsCursor {
         let ties = if order & THEN_BY_NAME == 0 { TieOrder::Creation } else { TieOrder::Name };
         scope.order = (order & BY_POSITION != 0).then_some(ties);
         let backwards = order & DESCENDING != 0;
-        self.0.start(ScanRequest { scope, wanted, backwards, columns }, may_continue)
+        self.0.start(ScanRequest { scope, wanted, backwards, columns }, groups, may_continue)
     }
 
     fn advance(&mut self) {

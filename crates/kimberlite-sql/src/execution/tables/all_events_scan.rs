@@ -9,18 +9,19 @@ use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::attribute_scan::check;
 use super::block_reader::{READ_COST, ReadEffort};
-use super::bounds::{EventTimeBounds, KeyBounds};
+use super::bounds::EventTimeBounds;
 use super::cell::Cell;
 use super::columns::{COLUMN_SUBJECT, COLUMN_TIMESTAMP_NS};
 use super::event_scan::EventScan;
 use super::join_scan::{Extents, RowSource};
 use super::join_table::JoinTable;
-use super::name_conditions::{NameConditions, NameFinder};
-use super::position_merge::{PositionMerge, TieOrder};
+use super::name_conditions::NameConditions;
+use super::position_merge::{PositionMerge, WaitingStream};
 use super::scan_audit::open_ended;
+use super::stream_listing::{EventScope, LISTING_COST, Listing, StreamLister};
 use super::wanted::EventMatcher;
 use crate::execution::running::{ALL_OFFSETS, QueryState};
-use crate::execution::{ALL_EVENTS, EventTable, FEW_STREAMS, PositionedTable, StreamDirectory};
+use crate::execution::{ALL_EVENTS, EventTable, PositionedTable};
 
 pub(super) const COLUMN_STREAM: c_int = 0;
 pub(super) const COLUMN_POSITION: c_int = 1;
@@ -30,44 +31,9 @@ pub(super) const FIRST_EVENT_COLUMN: c_int = 2;
 /// SQLite needs unique row ids for OR and RIGHT JOIN. These low bits hold the event's offset, and
 /// the others the stream's id.
 const OFFSET_BITS: u32 = 37;
-/// The cost of listing a stream and including it in a search.
-const LISTING_COST: u64 = 256;
 /// A scan of more streams is audited as one of all, which spares opening each.
 const MAX_AUDITED_STREAMS: usize = 4_096;
 const EVENTS_BETWEEN_CHECKS: u64 = 256;
-
-/// The conditions on `_events` other than those on type and subject.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct EventScope {
-    pub(super) names: NameConditions,
-    pub(super) keys: KeyBounds,
-    pub(super) positions: Range<u64>,
-    /// SQLite rechecks these.
-    pub(super) times: EventTimeBounds,
-    /// Set if the rows must be ordered by position.
-    pub(super) order: Option<TieOrder>,
-}
-
-impl Default for EventScope {
-    fn default() -> EventScope {
-        let (names, times) = Default::default();
-        EventScope { names, times, order: None, keys: KeyBounds::new(), positions: 0..u64::MAX }
-    }
-}
-
-impl EventScope {
-    /// The events of a stream that are within the bounds.
-    fn ids(&self, table: &dyn PositionedTable) -> Result<Range<u64>, Error> {
-        let count_before = |position: u64| match position {
-            0 => Ok(0),
-            u64::MAX => Ok(table.count()),
-            _ => table.count_at(position - 1),
-        };
-        let ids = self.keys.ids(table)?;
-        let (start, end) = (count_before(self.positions.start)?, count_before(self.positions.end)?);
-        Ok(ids.start.max(start)..ids.end.min(end))
-    }
-}
 
 /// The stream that is being read.
 struct CurrentStream {
@@ -113,34 +79,52 @@ impl CurrentStream {
 
 pub(super) struct AllEventsScan {
     state: Arc<QueryState>,
-    directory: Option<Arc<dyn StreamDirectory>>,
-    finder: NameFinder,
+    lister: Option<StreamLister>,
+    listing: Listing,
     scope: EventScope,
     matcher: Option<Arc<EventMatcher>>,
     backwards: bool,
-    /// The ids of the remaining streams, the next one last.
+    /// The ids of the remaining streams that are listed, the next one last.
     remaining: Vec<u64>,
     /// In an ordered scan, this has the streams instead.
     merge: Option<PositionMerge>,
+    /// The stream that was opened last, with its id. A merge usually needs it again at once.
+    opened: Option<(u64, Arc<dyn PositionedTable>)>,
     current: Option<CurrentStream>,
     /// Whether the current event's time has yet to be compared.
     is_unchecked: bool,
     charged_bytes: usize,
-    /// The cost of finding and opening streams.
+    /// The cost of opening streams.
     cost: u64,
+}
+
+/// The lister of a cursor, which its first scan creates.
+fn lister_in<'a>(
+    slot: &'a mut Option<StreamLister>,
+    state: &Arc<QueryState>,
+) -> Result<&'a mut StreamLister, Error> {
+    match slot {
+        Some(lister) => Ok(lister),
+        None => {
+            let missing = || Error::new(ErrorCode::Internal, "the snapshot has no table _events");
+            let directory = state.snapshot()?.directory()?.ok_or_else(missing)?;
+            Ok(slot.insert(StreamLister::new(Arc::clone(state), directory)))
+        }
+    }
 }
 
 impl AllEventsScan {
     pub(super) fn new(state: Arc<QueryState>) -> AllEventsScan {
         AllEventsScan {
             state,
-            directory: None,
-            finder: NameFinder::default(),
+            lister: None,
+            listing: Listing::default(),
             scope: EventScope::default(),
             matcher: None,
             backwards: false,
             remaining: Vec::new(),
             merge: None,
+            opened: None,
             current: None,
             is_unchecked: false,
             charged_bytes: 0,
@@ -148,62 +132,54 @@ impl AllEventsScan {
         }
     }
 
-    fn directory(&mut self) -> Result<Arc<dyn StreamDirectory>, Error> {
-        if self.directory.is_none() {
-            self.directory = self.state.snapshot()?.directory()?;
+    /// Adds the next streams to those that remain.
+    fn list_more(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
+        let lister = lister_in(&mut self.lister, &self.state)?;
+        let matcher = self.matcher.as_deref();
+        let streams = lister.next_streams(&mut self.listing, &self.scope, matcher, may_continue)?;
+        match &mut self.merge {
+            Some(merge) => merge.add(streams, &self.listing.unlisted),
+            None => self.remaining = streams.iter().rev().map(|it| it.stream_id).collect(),
         }
-        let missing = || Error::new(ErrorCode::Internal, "the snapshot has no table _events");
-        self.directory.clone().ok_or_else(missing)
+        self.state.account.release(std::mem::take(&mut self.charged_bytes));
+        let merge_bytes = self.merge.as_ref().map_or(0, PositionMerge::bytes);
+        let listing_bytes = lister.bytes() + self.listing.bytes();
+        let bytes = size_of_val(&self.remaining[..]) + merge_bytes + listing_bytes;
+        if !self.state.account.charge(bytes) {
+            return Err(self.state.memory_exceeded());
+        }
+        self.charged_bytes = bytes;
+        Ok(())
     }
 
-    /// The ascending ids of the streams that may have a matching event.
-    fn find_streams(
-        &mut self,
-        directory: &dyn StreamDirectory,
-        names: &NameConditions,
-        matcher: Option<&EventMatcher>,
-        may_continue: &dyn Fn() -> bool,
-    ) -> Result<Vec<u64>, Error> {
-        // An index can name the streams only if it includes all that the names allow.
-        let fields = matcher.and_then(|matcher| matcher.field.as_ref());
-        let mut filters = fields
-            .iter()
-            .flat_map(|field| &field.indexes)
-            .filter_map(|(index, filter)| names.implies_prefix(index.prefix()?).then_some(filter));
-        let found = filters.next().and_then(|it| directory.streams_with(it, may_continue));
-        if let Some(ids) = found {
-            self.cost += READ_COST + LISTING_COST * ids.len() as u64;
-            return Ok(ids);
+    /// The events of a stream; `None` if the snapshot does not have it.
+    fn open(&mut self, stream_id: u64) -> Result<Option<Arc<dyn PositionedTable>>, Error> {
+        if let Some(current) = self.current.as_ref().filter(|it| it.stream_id == stream_id) {
+            return Ok(Some(Arc::clone(&current.table)));
         }
-        let filter = matcher.map(|matcher| &matcher.filter).filter(|it| !it.allows_all());
-        let of_any_name = filter.filter(|_| *names == NameConditions::default());
-        if let Some(ids) = of_any_name.and_then(|it| directory.streams_with(it, may_continue)) {
-            self.cost += READ_COST + LISTING_COST * ids.len() as u64;
-            return Ok(ids);
+        if self.opened.as_ref().is_none_or(|(opened_id, _)| *opened_id != stream_id) {
+            let table = lister_in(&mut self.lister, &self.state)?.directory.open(stream_id)?;
+            self.opened = table.map(|table| (stream_id, table));
         }
-        let ids = self.finder.find(directory, names)?;
-        self.cost += LISTING_COST * ids.len() as u64;
-        let filter = filter.filter(|_| ids.len() > FEW_STREAMS);
-        Ok(filter.and_then(|it| directory.candidates(&ids, it, may_continue)).unwrap_or(ids))
+        Ok(self.opened.as_ref().map(|(_, table)| Arc::clone(table)))
     }
 
-    /// Starts reading a stream, if it has events within the scope. `slot` is its number in the merge.
+    /// Starts reading a stream, if it has events within the scope. `waiting` is its entry in the
+    /// merge.
     fn enter(
         &mut self,
-        (slot, stream_id): (usize, u64),
+        stream_id: u64,
+        waiting: Option<WaitingStream>,
         may_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error> {
-        let known = self.current.as_ref().filter(|current| current.stream_id == stream_id);
-        let table = match known {
-            Some(current) => Some(Arc::clone(&current.table)),
-            None => self.directory()?.open(stream_id)?,
-        };
-        let Some(table) = table else { return Ok(()) };
+        let Some(table) = self.open(stream_id)? else { return Ok(()) };
         self.cost += READ_COST;
         let filter = self.matcher.as_ref().map(|matcher| &matcher.filter);
-        let (ids, bytes) = match &mut self.merge {
-            Some(merge) => merge.take(slot, &*table, filter, &|| self.scope.ids(&*table))?,
-            None => (self.scope.ids(&*table)?, 0),
+        let (ids, bytes) = match (&mut self.merge, waiting) {
+            (Some(merge), Some(waiting)) => {
+                merge.take(waiting, &*table, filter, &|| self.scope.ids(&*table))?
+            }
+            _ => (self.scope.ids(&*table)?, 0),
         };
         if ids.is_empty() {
             return Ok(());
@@ -250,25 +226,13 @@ impl RowSource for AllEventsScan {
         backwards: bool,
         may_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error> {
-        // The work depends on the number of streams, so it does not belong on the caller's thread.
+        // The work can grow with the streams, so it does not belong on the caller's thread.
         check(!self.state.is_short())?;
-        let directory = self.directory()?;
-        let mut ids =
-            self.find_streams(&*directory, &scope.names, matcher.as_deref(), may_continue)?;
-        self.merge = scope.order.map(|ties| {
-            let spans = directory.spans(&std::mem::take(&mut ids), ties == TieOrder::Name);
-            PositionMerge::new(spans, &scope.positions, backwards)
-        });
-        if !backwards {
-            ids.reverse();
-        }
-        self.state.account.release(std::mem::take(&mut self.charged_bytes));
-        let merge_bytes = self.merge.as_ref().map_or(0, PositionMerge::bytes);
-        let bytes = size_of_val(&ids[..]) + merge_bytes + self.finder.bytes();
-        if !self.state.account.charge(bytes) {
-            return Err(self.state.memory_exceeded());
-        }
-        (self.remaining, self.charged_bytes) = (ids, bytes);
+        debug_assert!(!backwards || scope.order.is_some(), "only a merge goes backwards");
+        lister_in(&mut self.lister, &self.state)?;
+        self.listing = Listing::new(scope.positions.clone(), backwards);
+        self.merge = scope.order.map(|_| PositionMerge::new(backwards));
+        self.remaining.clear();
         (self.scope, self.matcher, self.backwards) = (scope.clone(), matcher, backwards);
         self.current.iter_mut().for_each(|current| current.events.stop());
         self.find_more(may_continue)
@@ -289,13 +253,19 @@ impl RowSource for AllEventsScan {
             if let Some(current) = &mut self.current {
                 current.find_match(&self.scope.times, may_continue)?;
             }
-            let next = self.is_at_end().then(|| match &mut self.merge {
-                Some(merge) => merge.pop(),
-                None => self.remaining.pop().map(|stream_id| (0, stream_id)),
-            });
-            let Some(next) = next.flatten() else { return Ok(()) };
+            if !self.is_at_end() {
+                return Ok(());
+            }
+            let waiting = self.merge.as_mut().and_then(PositionMerge::pop);
+            let next_id = waiting.as_ref().map(|it| it.stream_id).or_else(|| self.remaining.pop());
+            if next_id.is_none() && self.listing.is_complete() {
+                return Ok(());
+            }
             check(may_continue())?;
-            self.enter(next, may_continue)?;
+            match next_id {
+                Some(stream_id) => self.enter(stream_id, waiting, may_continue)?,
+                None => self.list_more(may_continue)?,
+            }
         }
     }
 
@@ -325,14 +295,20 @@ impl RowSource for AllEventsScan {
             return Ok(all);
         }
         check(!self.state.is_short())?;
-        let (directory, mut extents) = (self.directory()?, Vec::new());
-        let mut spans = directory.spans(&self.finder.find(&*directory, &scope.names)?, false);
-        spans.retain(|(_, it)| it.start < scope.positions.end && scope.positions.start < it.end);
-        if spans.len() > MAX_AUDITED_STREAMS {
-            return Ok(all);
+        let lister = lister_in(&mut self.lister, &self.state)?;
+        let mut listing = Listing::new(scope.positions.clone(), false);
+        let mut stream_ids = Vec::new();
+        while !listing.is_complete() {
+            let streams = lister.next_streams(&mut listing, scope, None, &|| true)?;
+            stream_ids.extend(streams.iter().map(|stream| stream.stream_id));
+            if stream_ids.len() > MAX_AUDITED_STREAMS {
+                return Ok(all);
+            }
         }
-        for (stream_id, _) in spans {
-            let table = directory.open(stream_id)?.filter(|it| it.data_class() == DataClass::Phi);
+        let mut extents = Vec::new();
+        for stream_id in stream_ids {
+            let table = lister.directory.open(stream_id)?;
+            let table = table.filter(|it| it.data_class() == DataClass::Phi);
             if let Some(table) = table {
                 extents.push((table.name().into(), open_ended(scope.ids(&*table)?, table.count())));
             }
@@ -361,8 +337,14 @@ impl RowSource for AllEventsScan {
     }
 
     fn estimate_rows(&mut self, scope: &EventScope) -> Result<u64, Error> {
-        let directory = self.directory()?;
-        Ok(directory.estimate_events(&self.finder.find(&*directory, &scope.names)?))
+        let lister = lister_in(&mut self.lister, &self.state)?;
+        let stream_ids = lister.all_named(&scope.names)?;
+        Ok(lister.directory.estimate_events(&stream_ids))
+    }
+
+    fn cost_of_estimate(&self, scope: &EventScope) -> u64 {
+        let lister = self.lister.as_ref().filter(|_| scope.names == NameConditions::default());
+        lister.map_or(0, |lister| LISTING_COST * lister.directory.stream_count())
     }
 
     fn note_current(&self, _: i64) {
@@ -372,7 +354,8 @@ impl RowSource for AllEventsScan {
 
     fn effort(&self) -> ReadEffort {
         let read = self.current.as_ref().map(|current| current.events.effort()).unwrap_or_default();
-        ReadEffort { cost: read.cost + self.cost, ..read }
+        let listing_cost = self.lister.as_ref().map_or(0, |lister| lister.cost);
+        ReadEffort { cost: read.cost + self.cost + listing_cost, ..read }
     }
 
     fn reset(&mut self) {

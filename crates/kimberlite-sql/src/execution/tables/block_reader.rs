@@ -74,6 +74,13 @@ struct LoadedBlock {
     writer_number: u32,
 }
 
+impl LoadedBlock {
+    #[inline(always)]
+    fn contains(&self, id: u64) -> bool {
+        self.first_id <= id && id < self.end_id
+    }
+}
+
 /// Some blocks of a stream, loaded and checked.
 pub struct BlockReader {
     table: Arc<dyn EventTable>,
@@ -84,6 +91,8 @@ pub struct BlockReader {
     erased: OffsetSet,
     /// The block of the last event that was read; empty before the first.
     current: LoadedBlock,
+    /// Its index in `blocks`.
+    current_number: usize,
     /// What the query is charged for the loaded blocks, and for buffers that outlive them.
     charged_bytes: usize,
     retained_bytes: usize,
@@ -94,8 +103,9 @@ pub struct BlockReader {
     backwards: bool,
     /// The stream's number, for noting which event is read.
     stream: usize,
-    /// The events of the current block that are known to be strict JSON.
-    strict: Range<u64>,
+    /// The events of the current block that are known to be strict JSON; `None` until a path needs
+    /// to know.
+    strict: Option<Range<u64>>,
     columns: [DecodedColumn; Attribute::ALL.len()],
     /// The last principal that a block named by its number.
     principal: (u32, Arc<str>),
@@ -113,13 +123,14 @@ impl BlockReader {
             blocks: Vec::new(),
             erased: OffsetSet::default(),
             current: LoadedBlock::default(),
+            current_number: 0,
             charged_bytes: 0,
             retained_bytes: 0,
             effort: ReadEffort::default(),
             next_load_bytes: FIRST_LOAD_BYTES,
             is_lookup: false,
             backwards: false,
-            strict: 0..0,
+            strict: None,
             columns: Default::default(),
             principal: Default::default(),
         }
@@ -197,7 +208,7 @@ impl BlockReader {
         if range.is_empty() && self.erased.contains(id) {
             return Ok((&[], Some(None)));
         }
-        let is_strict = self.strict.contains(&id);
+        let is_strict = self.strict_events().contains(&id);
         let found = path.find(&self.buffer[range.clone()], is_strict);
         if found.is_some() && !is_strict {
             self.note_strict(id);
@@ -259,7 +270,9 @@ impl BlockReader {
         let bytes_before = column.bytes();
         let decoded = column.decode(attribute, &self.buffer, section, ids);
         let grown = column.bytes() - bytes_before;
-        self.retain(grown)?;
+        if grown > 0 {
+            self.retain(grown)?;
+        }
         decoded.ok_or_else(|| self.malformed(attribute, id))
     }
 
@@ -337,17 +350,29 @@ impl BlockReader {
         corrupt(self.table.name(), id, &what)
     }
 
+    /// The events of the current block that are known to be strict JSON.
+    #[inline]
+    fn strict_events(&mut self) -> &mut Range<u64> {
+        let block = &self.current;
+        self.strict.get_or_insert_with(|| match is_strict_block(block.chain) {
+            true => block.first_id..block.end_id,
+            false => 0..0,
+        })
+    }
+
     /// Notes that an event is strict JSON. Once all events of the block are known to be, the block
     /// is remembered.
     #[inline]
     fn note_strict(&mut self, id: u64) {
+        let LoadedBlock { first_id, end_id, chain, .. } = self.current;
+        let strict = self.strict_events();
         match id {
-            _ if id == self.strict.end => self.strict.end += 1,
-            _ if id + 1 == self.strict.start => self.strict.start = id,
-            _ => self.strict = id..id + 1,
+            _ if id == strict.end => strict.end += 1,
+            _ if id + 1 == strict.start => strict.start = id,
+            _ => *strict = id..id + 1,
         }
-        if self.strict == (self.current.first_id..self.current.end_id) {
-            note_strict_block(self.current.chain);
+        if *strict == (first_id..end_id) {
+            note_strict_block(chain);
         }
     }
 
@@ -419,6 +444,7 @@ impl BlockReader {
         self.seek(block.first_offset)
     }
 
+    #[inline]
     fn push(&mut self, block: LoadedBlock) {
         self.effort.block_bytes += (BLOCK_HEADER_BYTES + block.end_at - block.ends_at) as u64;
         self.effort.block_events += block.end_id - block.first_id;
@@ -428,16 +454,13 @@ impl BlockReader {
     /// Makes the block of an event the current one, and loads it if necessary.
     #[inline(always)]
     pub(crate) fn seek(&mut self, id: u64) -> Result<(), Error> {
-        if self.current.first_id <= id && id < self.current.end_id {
+        if self.current.contains(id) || self.find(id) {
             return Ok(());
         }
-        self.seek_other_block(id)
+        self.seek_unloaded(id)
     }
 
-    fn seek_other_block(&mut self, id: u64) -> Result<(), Error> {
-        if self.find(id) {
-            return Ok(());
-        }
+    fn seek_unloaded(&mut self, id: u64) -> Result<(), Error> {
         let block = if std::mem::take(&mut self.is_lookup) { self.table.locate(id)? } else { None };
         match block.filter(PartialReads::suits) {
             Some(block) => self.open_in_part(&block)?,
@@ -451,17 +474,19 @@ impl BlockReader {
 
     /// Makes the loaded block with the event the current one, if there is one.
     fn find(&mut self, id: u64) -> bool {
-        let after = self.blocks.partition_point(|block| block.first_id <= id);
-        let block = after.checked_sub(1).and_then(|at| self.blocks.get(at));
-        match block {
-            Some(block) if id < block.end_id => {
-                self.current = *block;
-                let is_strict = is_strict_block(block.chain);
-                self.strict = if is_strict { block.first_id..block.end_id } else { 0..0 };
-                true
-            }
-            _ => false,
+        // If events were appended one at a time, a scan moves to the next block for each row.
+        let step = if self.backwards { -1 } else { 1 };
+        let mut number = self.current_number.wrapping_add_signed(step);
+        if self.blocks.get(number).is_none_or(|block| !block.contains(id)) {
+            number = self.blocks.partition_point(|block| block.end_id <= id);
         }
+        let Some(block) = self.blocks.get(number).filter(|block| block.contains(id)) else {
+            return false;
+        };
+        self.current = *block;
+        self.current_number = number;
+        self.strict = None;
+        true
     }
 
     /// Drops the loaded blocks.
@@ -492,9 +517,8 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Charges the query for what its scan holds besides the blocks, until the next ones are
-    /// loaded.
-    pub(crate) fn charge(&mut self, bytes: usize) -> Result<(), Error> {
+    /// Charges the query until the next blocks are loaded.
+    fn charge(&mut self, bytes: usize) -> Result<(), Error> {
         if !self.state.account.charge(bytes) {
             return Err(self.state.memory_exceeded());
         }

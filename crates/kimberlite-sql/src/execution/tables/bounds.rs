@@ -161,6 +161,14 @@ impl KeyBounds {
             .all(|(interval, value)| (interval.low..=interval.high).contains(value))
     }
 
+    /// The commit times that the conditions allow. Without an upper bound, they end at `u64::MAX`.
+    pub(super) fn timestamps_ns(&self) -> Range<u64> {
+        let start = self.seconds.low.saturating_mul(NANOS_PER_SECOND).max(self.nanos.low);
+        let seconds_end = self.seconds.high.saturating_add(1).saturating_mul(NANOS_PER_SECOND);
+        let end = seconds_end.min(self.nanos.high.saturating_add(1));
+        clamp(start, u64::MAX)..clamp(end, u64::MAX)
+    }
+
     /// The ids of the events that fulfil every condition. They are one range, because timestamps in
     /// a stream never decrease.
     pub(crate) fn ids(&self, table: &dyn EventTable) -> Result<Range<u64>, Error> {

@@ -42,10 +42,18 @@ impl<'a> Cell<'a> {
 
     #[inline(always)]
     pub fn output(self, state: &QueryState, output: ColumnOutput<'_>) -> Result<(), Error> {
+        self.show_to_search(state);
+        self.output_copy(state, output)
+    }
+
+    /// Returns a cell whose event is no longer the current one.
+    #[inline(always)]
+    pub(super) fn output_copy(
+        self,
+        state: &QueryState,
+        output: ColumnOutput<'_>,
+    ) -> Result<(), Error> {
         let path = |number: u8| &state.paths()[usize::from(number)];
-        if state.current_event().is_searching() {
-            self.show_to_search(state);
-        }
         match self {
             Cell::Null => output.null(),
             Cell::Integer(value) => output.integer(value),
@@ -59,12 +67,14 @@ impl<'a> Cell<'a> {
         Ok(())
     }
 
-    #[cold]
-    fn show_to_search(self, state: &QueryState) {
-        if let Cell::Text(bytes)
-        | Cell::Blob(bytes)
-        | Cell::PathValue(_, bytes)
-        | Cell::PathEvent(_, bytes) = self
+    /// Lets the search for a value that has failed the query see a cell of the current event.
+    #[inline(always)]
+    pub(super) fn show_to_search(self, state: &QueryState) {
+        if state.current_event().is_searching()
+            && let Cell::Text(bytes)
+            | Cell::Blob(bytes)
+            | Cell::PathValue(_, bytes)
+            | Cell::PathEvent(_, bytes) = self
         {
             state.current_event().observe(bytes);
         }

@@ -78,6 +78,11 @@ pub(super) trait RowSource {
 
     fn estimate_rows(&mut self, scope: &Self::Scope) -> Result<u64, Error>;
 
+    /// About what [`RowSource::estimate_rows`] costs, in the unit of [`ReadEffort`].
+    fn cost_of_estimate(&self, _scope: &Self::Scope) -> u64 {
+        0
+    }
+
     /// Makes errors name the event with this row id, or none.
     fn note_current(&self, id: i64);
 
@@ -390,6 +395,16 @@ impl<S: RowSource> JoinScan<S> {
         self.table().map_or_else(|| self.source.id(), JoinTable::id)
     }
 
+    /// A column of the current row.
+    #[inline]
+    pub(super) fn cell(&mut self, column: c_int) -> Result<Cell<'_>, Error> {
+        let Some(table) = copied_rows(&self.mode, &self.join) else {
+            return self.source.cell(column);
+        };
+        self.source.note_current(table.id());
+        table.cell(column)
+    }
+
     #[inline]
     pub(super) fn column(&mut self, column: c_int, output: ColumnOutput<'_>) -> Result<(), Error> {
         let Some(table) = self.table() else {
@@ -438,12 +453,14 @@ impl<Scope> Join<Scope> {
         if self.index_probes <= MIN_PROBES {
             return Ok(false);
         }
-        let rows = match self.rows {
-            Some(rows) => rows,
-            None => *self.rows.insert(source.estimate_rows(&self.scope)?),
-        };
         let effort = source.effort();
         self.index_cost = effort.cost - self.cost_before;
+        let rows = match self.rows {
+            Some(rows) => rows,
+            // Copying would cost more than counting, so these probes are cheaper than either.
+            None if self.index_cost < source.cost_of_estimate(&self.scope) => return Ok(false),
+            None => *self.rows.insert(source.estimate_rows(&self.scope)?),
+        };
         let row_cost = (effort.block_bytes / effort.block_events.max(1)).max(MIN_ROW_COST);
         Ok(self.index_cost >= rows.saturating_mul(row_cost))
     }

@@ -13,8 +13,10 @@ pub mod block_reader;
 pub mod bounds;
 pub mod cell;
 mod columns;
+mod directed;
 mod event_scan;
 mod field_probe;
+mod grouped_scan;
 mod groups;
 mod join_scan;
 mod join_table;
@@ -27,6 +29,7 @@ mod scan_audit;
 pub mod scan_plan;
 mod stream;
 mod stream_list;
+mod stream_listing;
 mod time_plan;
 #[allow(unsafe_code)]
 pub mod virtual_table;

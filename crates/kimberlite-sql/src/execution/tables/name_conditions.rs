@@ -1,15 +1,27 @@
-//! The streams that conditions on the `stream` column of `_events` leave.
+//! The streams that conditions on their names leave, in `_events` and `_streams`.
 //!
 //! SQLite rechecks these conditions, and a table cannot always determine their collation or
 //! affinity. A name is therefore kept if it can match under any of them.
 
 use std::cmp::Ordering;
+use std::ffi::c_int;
 
 use kimberlite_log::AttributeFilter;
 use kimberlite_wire::Error;
+use rusqlite::ffi;
 
 use super::wanted::may_be_number;
-use crate::execution::{NameRange, StreamDirectory};
+use crate::execution::running::QueryState;
+use crate::execution::{NameRange, Snapshot, StreamAccess};
+
+/// The wildcards of SQLite's operator, if it is LIKE or GLOB.
+pub(super) fn wildcards_of(operator: u8) -> Option<&'static [char]> {
+    match c_int::from(operator) {
+        ffi::SQLITE_INDEX_CONSTRAINT_LIKE => Some(&['%', '_']),
+        ffi::SQLITE_INDEX_CONSTRAINT_GLOB => Some(&['*', '?', '[']),
+        _ => None,
+    }
+}
 
 /// Conditions that are joined by AND.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -38,6 +50,13 @@ impl NameConditions {
         self.prefix.starts_with(&prefix.to_ascii_lowercase())
     }
 
+    /// Whether a name may fulfil the conditions other than the list.
+    pub(super) fn may_match(&self, name: &str) -> bool {
+        let start = name.as_bytes().get(..self.prefix.len());
+        start.is_some_and(|start| start.eq_ignore_ascii_case(self.prefix.as_bytes()))
+            && self.is_within_bounds(name)
+    }
+
     fn is_within_bounds(&self, name: &str) -> bool {
         let excludes = |(bound, side): &(String, Ordering)| {
             let lower = |byte: u8| byte.to_ascii_lowercase();
@@ -50,60 +69,76 @@ impl NameConditions {
 }
 
 /// Looks up streams by name for one cursor.
-#[derive(Default)]
 pub(super) struct NameFinder {
+    access: StreamAccess,
     /// The sorted hashes and ids of streams with numeric names. `'7'` can equal `'07'`, which is
     /// elsewhere in the order of names.
     numeric: Option<Vec<(u32, u64)>>,
 }
 
 impl NameFinder {
-    /// The ids of the streams that may fulfil the conditions, in order.
+    pub(super) fn new(access: StreamAccess) -> NameFinder {
+        NameFinder { access, numeric: None }
+    }
+
+    /// The ids of the streams that may fulfil the conditions, in order. `None` if the conditions
+    /// list no names, and more than `max_streams` would have to be examined.
     pub(super) fn find(
         &mut self,
-        directory: &dyn StreamDirectory,
+        state: &QueryState,
         conditions: &NameConditions,
-    ) -> Result<Vec<u64>, Error> {
-        if *conditions == NameConditions::default() {
-            return directory.stream_ids();
-        }
+        max_streams: usize,
+    ) -> Result<Option<Vec<u64>>, Error> {
+        let snapshot = state.snapshot()?;
         let mut ids = Vec::new();
-        match &conditions.listed {
-            Some(names) => {
-                names.iter().try_for_each(|name| self.find_equal(directory, name, &mut ids))?;
+        if let Some(names) = &conditions.listed {
+            for name in names {
+                if may_be_number(name) && state.has_numeric_affinity() {
+                    self.find_numeric(&*snapshot, name, &mut ids)?;
+                } else {
+                    self.find_text(&*snapshot, name, &mut ids)?;
+                }
             }
-            None => directory.visit_names(&range(&conditions.prefix, 0xff), &mut |name, id| {
-                ids.extend(conditions.is_within_bounds(name).then_some(id));
-            })?,
+        } else {
+            let names = NameRange::with_prefix(&conditions.prefix);
+            let is_complete =
+                snapshot.visit_names(&names, self.access, max_streams, &mut |name, id| {
+                    ids.extend(conditions.is_within_bounds(name).then_some(id));
+                })?;
+            if !is_complete {
+                return Ok(None);
+            }
         }
         ids.sort_unstable();
         ids.dedup();
-        Ok(ids)
+        Ok(Some(ids))
     }
 
-    fn find_equal(
-        &mut self,
-        directory: &dyn StreamDirectory,
+    fn find_text(
+        &self,
+        snapshot: &dyn Snapshot,
         name: &[u8],
         ids: &mut Vec<u64>,
     ) -> Result<(), Error> {
-        if may_be_number(name) {
-            let (numeric, hash) = (self.numeric(directory)?, AttributeFilter::hash_subject(name));
-            let from = &numeric[numeric.partition_point(|(other, _)| *other < hash)..];
-            ids.extend(from.iter().take_while(|(other, _)| *other == hash).map(|(_, id)| id));
-            return Ok(());
-        }
         let Ok(name) = str::from_utf8(name) else { return Ok(()) };
         let name = name.trim_end_matches(' ').to_ascii_lowercase();
-        directory.visit_names(&range(&name, b' ' + 1), &mut |found, id| {
+        let names = NameRange::below(&name, b' ' + 1);
+        snapshot.visit_names(&names, self.access, usize::MAX, &mut |found, id| {
             ids.extend((found.trim_end_matches(' ').len() == name.len()).then_some(id));
-        })
+        })?;
+        Ok(())
     }
 
-    fn numeric(&mut self, directory: &dyn StreamDirectory) -> Result<&[(u32, u64)], Error> {
+    fn find_numeric(
+        &mut self,
+        snapshot: &dyn Snapshot,
+        name: &[u8],
+        ids: &mut Vec<u64>,
+    ) -> Result<(), Error> {
         if self.numeric.is_none() {
             let mut numeric = Vec::new();
-            directory.visit_names(&range("", b'9' + 1), &mut |name, id| {
+            let names = NameRange::below("", b'9' + 1);
+            snapshot.visit_names(&names, self.access, usize::MAX, &mut |name, id| {
                 if may_be_number(name.as_bytes()) {
                     numeric.push((AttributeFilter::hash_subject(name.as_bytes()), id));
                 }
@@ -111,16 +146,15 @@ impl NameFinder {
             numeric.sort_unstable();
             self.numeric = Some(numeric);
         }
-        Ok(self.numeric.as_deref().unwrap_or_default())
+        let numeric = self.numeric.as_deref().unwrap_or_default();
+        let hash = AttributeFilter::hash_subject(name);
+        let from = &numeric[numeric.partition_point(|(other, _)| *other < hash)..];
+        ids.extend(from.iter().take_while(|(other, _)| *other == hash).map(|(_, id)| id));
+        Ok(())
     }
 
     /// The memory that it holds.
     pub(super) fn bytes(&self) -> usize {
         self.numeric.as_deref().map_or(0, size_of_val)
     }
-}
-
-/// The names that begin with `prefix`, and either end there or continue with a byte below `next`.
-fn range(prefix: &str, next: u8) -> NameRange {
-    NameRange { start: prefix.to_string(), end: [prefix.as_bytes(), &[next]].concat() }
 }

@@ -18,9 +18,8 @@ use super::virtual_table::MAX_OPERANDS;
 pub struct ScanPlan {
     conditions: u32,
     count: usize,
-    /// With groups, this is the direction of the groups.
     pub(super) backwards: bool,
-    /// Whether the table counts the rows of each group.
+    /// Whether the table groups the rows, as the plan's text says.
     pub(super) groups: bool,
     /// For each of [`SEARCHED_COLUMNS`], whether the index is asked for its value.
     pub(super) searched: [bool; 2],

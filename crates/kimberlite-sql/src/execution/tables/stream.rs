@@ -2,18 +2,17 @@
 //! `timestamp_ns`, `text` (the data if it is UTF-8, or else NULL) and attributes.
 
 use std::ffi::{CStr, c_int};
-use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_wire::{DataClass, Error, ErrorCode};
+use kimberlite_wire::{DataClass, Error};
 
-use super::bounds::{Comparison, KeyBounds};
+use super::bounds::{Comparison, KeyBounds, KeyColumn};
 use super::columns::{
     self, COLUMN_ID, COLUMN_PATH, COLUMN_SUBJECT, COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS,
 };
 use super::event_scan::EventScan;
 use super::field_probe::{FIELD_WORD, FieldProbe, is_seek};
-use super::groups::{GroupCounter, GroupedRows};
+use super::grouped_scan::{GroupPlan, GroupedScan};
 use super::join_scan::{JoinScan, ScanRequest};
 use super::operands::Operands;
 use super::scan_plan::{
@@ -34,10 +33,6 @@ const AUDITED_SCAN_COST: f64 = 2_000.0;
 const AUDITED_FIELD_ROWS: u64 = 32;
 /// Follows the times in the text of a plan that has a second condition on the subject.
 const SUBJECT_WORD: &str = " subjects";
-/// How many events a short run may count.
-const SHORT_EVENTS: u64 = 1_000;
-/// How many events are counted between two checks whether the query may continue.
-const EVENTS_BETWEEN_CHECKS: u64 = 4_096;
 
 /// The virtual table of a stream.
 pub struct StreamTable {
@@ -95,6 +90,7 @@ impl VirtualTable for StreamTable {
             estimate.search(COLUMN_SUBJECT);
             times += FIELD_WORD;
         }
+        let mut groups = None;
         if let Some(descends) = direction_of(&request.order()) {
             request.consume_order();
             plan.backwards = descends;
@@ -104,11 +100,18 @@ impl VirtualTable for StreamTable {
             && let Some((COLUMN_PATH, descends)) = request.grouped(KEY_BITS)
         {
             request.consume_order();
-            plan.backwards = descends;
-            plan.groups = true;
+            groups = Some(GroupPlan { column: COLUMN_PATH, descends, others: 0 });
+        } else {
+            groups = GroupPlan::for_hint(request, |further| {
+                let direction = direction_within_groups(further);
+                plan.backwards = direction == Some(true);
+                direction.is_some()
+            });
         }
-        if plan.searched[1] || !times.is_empty() {
-            request.set_plan_text(&format!("{}{times}", request.used()));
+        plan.groups = groups.is_some();
+        if plan.groups || plan.searched[1] || !times.is_empty() {
+            let prefix = groups.map(GroupPlan::prefix).unwrap_or_default();
+            request.set_plan_text(&format!("{prefix}{}{times}", request.used()));
         }
         let is_lookup = estimate.is_one_row || plan.searched[1];
         let is_audited_scan = !is_lookup && is_phi;
@@ -120,8 +123,20 @@ impl VirtualTable for StreamTable {
     fn open(&self) -> StreamCursor {
         let scan = EventScan::new(Arc::clone(&self.table), &self.state);
         let audited = self.table.data_class() == DataClass::Phi;
-        StreamCursor { rows: JoinScan::new(scan, Arc::clone(&self.state), audited), groups: None }
+        let scan = JoinScan::new(scan, Arc::clone(&self.state), audited);
+        StreamCursor { rows: GroupedScan::new(scan) }
     }
+}
+
+/// Whether a scan by id orders the rows of each group by these terms, and if so, whether it goes
+/// backwards. SQLite's sorter leaves equal rows in ascending order, so a backward scan must have no
+/// ties.
+fn direction_within_groups(terms: &[(c_int, bool)]) -> Option<bool> {
+    if terms.is_empty() {
+        return Some(false);
+    }
+    let has_id = terms.iter().any(|(column, _)| key_of(*column) == Some(KeyColumn::Id));
+    direction_of(terms).filter(|backwards| !backwards || has_id)
 }
 
 /// Gives the index the first condition `=` or IN on each attribute that it lists. Returns a second
@@ -151,14 +166,12 @@ fn plan_search(
 
 /// A scan of a range of a stream's events.
 pub struct StreamCursor {
-    rows: JoinScan<EventScan>,
-    /// Set if the rows are returned group by group.
-    groups: Option<GroupedRows>,
+    rows: GroupedScan<EventScan>,
 }
 
 impl TableCursor for StreamCursor {
     fn state(&self) -> &QueryState {
-        &self.rows.state
+        &self.rows.scan.state
     }
 
     fn filter(
@@ -172,40 +185,35 @@ impl TableCursor for StreamCursor {
         for (number, (key, comparison)) in plan.conditions().enumerate() {
             bounds.try_narrow(key, comparison, operands.key(number))?;
         }
-        let ids = bounds.ids(self.rows.source.reader.table())?;
+        let ids = bounds.ids(self.rows.scan.source.reader.table())?;
         let searched = [0, 1].map(|at| plan.searched[at].then(|| plan.searched_operand(at)));
-        let text = operands.plan_text().unwrap_or_default();
+        let (groups, text) = GroupPlan::split(operands.plan_text().unwrap_or_default());
+        if plan.groups && groups.is_none() {
+            return Err(self.state().memory_exceeded());
+        }
+        // The hint that has led to groups follows the operands of a field and of a second subject.
+        let last = operands.last().saturating_sub(usize::from(plan.groups));
         let before_field = text.strip_suffix(FIELD_WORD);
-        let field =
-            before_field.and_then(|_| FieldProbe::new(self.state(), operands, operands.last()));
+        let field = before_field.and_then(|_| FieldProbe::new(self.state(), operands, last));
         let text = before_field.unwrap_or(text);
         let before_subject = text.strip_suffix(SUBJECT_WORD);
-        let other_subject =
-            before_subject.map(|_| operands.last() - usize::from(before_field.is_some()));
+        let other_subject = before_subject.map(|_| last - usize::from(before_field.is_some()));
         let mut words = before_subject.unwrap_or(text).split(' ');
         let columns = words.next().and_then(|used| used.parse().ok());
         let times = planned_times(words, plan.time_operand(), operands);
         let request = ScanRequest {
-            scope: ids.clone(),
+            scope: ids,
             wanted: WantedValues::new(operands, searched, times, field)
                 .and_then(|wanted| wanted.and_subject(operands, other_subject)),
-            backwards: plan.backwards && !plan.groups,
+            backwards: plan.backwards,
             columns,
         };
-        self.groups = None;
-        self.rows.start(request, may_continue)?;
-        if plan.groups {
-            self.groups = Some(self.count_groups(ids, plan.backwards, may_continue)?);
-        }
-        Ok(())
+        self.rows.start(request, groups, may_continue)
     }
 
     #[inline]
     fn advance(&mut self) {
         self.rows.advance();
-        if let Some(groups) = &mut self.groups {
-            groups.advance();
-        }
     }
 
     #[inline]
@@ -224,11 +232,7 @@ impl TableCursor for StreamCursor {
 
     #[inline]
     fn column(&mut self, column: c_int, output: ColumnOutput<'_>) -> Result<(), Error> {
-        let Some(groups) = &self.groups else { return self.rows.column(column, output) };
-        let path = self.state().paths().first().filter(|_| column == COLUMN_PATH);
-        let Some(path) = path else { return Err(compile_without_groups(self.state())) };
-        let value = groups.value();
-        output.path(path, value, Some((!value.is_empty()).then_some(0..value.len())))
+        self.rows.column(column, output)
     }
 }
 
@@ -240,47 +244,9 @@ impl StreamCursor {
         take: impl FnOnce(&[u8], Option<FoundValue>) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let id = self.id().cast_unsigned();
-        let (event, found) = self.rows.source.reader.find_path(path, id)?;
+        let (event, found) = self.rows.scan.source.reader.find_path(path, id)?;
         take(event, found)
     }
-
-    /// Counts the events of each value at the statement's first path.
-    fn count_groups(
-        &mut self,
-        mut ids: Range<u64>,
-        descends: bool,
-        may_continue: &dyn Fn() -> bool,
-    ) -> Result<GroupedRows, Error> {
-        let (state, reader) = (&self.rows.state, &mut self.rows.source.reader);
-        let path = state.paths().first().ok_or_else(|| compile_without_groups(state))?;
-        let is_long = ids.end - ids.start > SHORT_EVENTS;
-        if is_long && state.is_short() {
-            return Err(Error::new(ErrorCode::Cancelled, "the query is not short"));
-        }
-        let mut counter = GroupCounter::default();
-        let mut events: u64 = 0;
-        while !ids.is_empty() {
-            for id in reader.table().take_retained(&mut ids, false) {
-                if events.is_multiple_of(EVENTS_BETWEEN_CHECKS) && !may_continue() {
-                    return Err(Error::new(ErrorCode::Cancelled, "the query was cancelled"));
-                }
-                events += 1;
-                let (text, found) = reader.find_path(path, id)?;
-                let value = found.map(|range| range.map_or(&text[..0], |range| &text[range]));
-                let counted = value.and_then(|value| counter.count(value));
-                counted.ok_or_else(|| compile_without_groups(state))?;
-            }
-        }
-        state.current_event().clear();
-        reader.charge(counter.bytes())?;
-        Ok(counter.finish(descends))
-    }
-}
-
-/// Makes the statement be compiled again, so that SQLite reads every row.
-fn compile_without_groups(state: &QueryState) -> Error {
-    state.set_may_group(false);
-    Error::new(ErrorCode::Internal, "the rows of the groups could not be counted")
 }
 
 const fn bit(column: c_int) -> u64 {

@@ -77,6 +77,9 @@ pub trait TableCursor {
 /// How many conditions a plan may consume for its range of ids.
 pub(crate) const MAX_OPERANDS: usize = 7;
 
+/// The operator under which SQLite offers the condition `kimberlite_group(column, 0)`.
+pub(super) const GROUP_HINT: c_int = ffi::SQLITE_INDEX_CONSTRAINT_FUNCTION + 1;
+
 /// How many conditions one table may have. While it compiles, SQLite compares each with all others,
 /// and nothing interrupts that.
 const MAX_CONDITIONS: c_int = 1_000;
@@ -340,7 +343,8 @@ impl<T: VirtualTable> Callbacks<T> {
     };
 }
 
-/// Makes SQLite offer `kimberlite_seek(column, keys)` to the table as a condition.
+/// Makes SQLite offer the hints `kimberlite_seek(column, keys)` and `kimberlite_group(column, 0)`
+/// to the table as conditions.
 unsafe extern "C" fn find_function(
     _table: *mut ffi::sqlite3_vtab,
     _arguments: c_int,
@@ -360,12 +364,14 @@ unsafe extern "C" fn find_function(
     }
     // SAFETY: SQLite passes a C string, and a place for the function.
     unsafe {
-        if CStr::from_ptr(name) != c"kimberlite_seek" {
-            return 0;
-        }
+        let operator = match CStr::from_ptr(name).to_bytes() {
+            b"kimberlite_seek" => ffi::SQLITE_INDEX_CONSTRAINT_FUNCTION,
+            b"kimberlite_group" => GROUP_HINT,
+            _ => return 0,
+        };
         *function = Some(is_true);
+        operator
     }
-    ffi::SQLITE_INDEX_CONSTRAINT_FUNCTION
 }
 
 /// Runs the body of a callback. Notes an error or panic and returns SQLITE_ERROR.

@@ -69,6 +69,11 @@ impl WantedValues {
         WantedValues { event_ids: ids.unwrap_or_default(), ..self }
     }
 
+    /// Matches the wanted types, which compare as subjects do; `None` if all are wanted.
+    pub(super) fn type_matcher(&self) -> Option<SubjectMatcher> {
+        SubjectMatcher::new(&self.types)
+    }
+
     /// `None` if every event is wanted. Without `uses_ids`, event ids do not narrow the search.
     pub(super) fn matcher(&self, uses_ids: bool) -> Option<EventMatcher> {
         let values = (self.types.len() + self.subjects.len()) as u64;
