@@ -1,11 +1,12 @@
 //! Reads the retained events of a stream with their subjects.
 
+use std::iter::once;
 use std::ops::Range;
 
 use kimberlite_log::{AttributeFilter, BlockLocation};
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::blocks::{BlockBatch, BlockLoader, BlockSearch};
+use crate::blocks::{BlockBatch, BlockLoader, BlockSearch, RetainedBlocks};
 use crate::state::{Stream, visit_stored_events};
 
 /// How much a scan reads at once.
@@ -59,12 +60,8 @@ impl StreamReader<'_> {
         offsets: &mut Range<u64>,
         visit: EventVisitor<'_>,
     ) -> Result<(), Error> {
-        let retained = self.stream.first_retained(offsets.clone());
-        if retained.is_empty() {
-            offsets.start = offsets.end;
-            return Ok(());
-        }
-        let blocks = self.loader.find_blocks(self.stream, &mut None, retained, SCAN_BYTES)?;
+        let mut retained = RetainedBlocks::new(self.loader, self.stream, once(offsets.clone()));
+        let blocks = retained.next_batch(SCAN_BYTES)?;
         self.visit(&blocks, offsets, visit)?;
         offsets.start = blocks.last().map_or(offsets.end, BlockLocation::end_offset);
         Ok(())
@@ -86,21 +83,20 @@ impl StreamReader<'_> {
     /// may be visited a second time, in the same order.
     pub(super) fn scan_intact(
         self,
-        mut offsets: Range<u64>,
+        offsets: Range<u64>,
         visit: EventVisitor<'_>,
     ) -> Result<(), Error> {
+        let mut retained = RetainedBlocks::new(self.loader, self.stream, once(offsets.clone()));
         loop {
-            let retained = self.stream.first_retained(offsets.clone());
-            if retained.is_empty() {
+            let blocks = retained.next_batch(SCAN_BYTES)?;
+            if blocks.is_empty() {
                 return Ok(());
             }
-            let blocks = self.loader.find_blocks(self.stream, &mut None, retained, SCAN_BYTES)?;
             if is_damaged(self.visit(&blocks, &offsets, visit))? {
                 for block in &blocks {
                     is_damaged(self.visit(&[*block], &offsets, visit))?;
                 }
             }
-            offsets.start = blocks.last().map_or(offsets.end, BlockLocation::end_offset);
         }
     }
 
