@@ -19,37 +19,123 @@ use crate::state::{Stream, parse_block};
 const MAX_SUBJECTS: usize = 16;
 /// A block is read whole if it has fewer events than this for each wanted one.
 const MIN_EVENTS_PER_MATCH: usize = 32;
+/// The bytes that are expected of one subject in a block. No copy is longer.
+const BYTES_PER_SUBJECT: usize = 4 << 10;
 
 /// An excerpt or a whole block, and its position among the loaded bytes.
 type Loaded = (BlockLocation, usize);
 
+/// A block, or an excerpt that stands for a part of it.
+pub(crate) struct NarrowedPart {
+    /// The block's index among those that were passed to [`BlockLoader::narrow`].
+    pub(crate) source: usize,
+    pub(crate) location: BlockLocation,
+    /// Its position in [`NarrowedBlocks::loaded`], unless it has yet to be read.
+    pub(crate) loaded_at: Option<usize>,
+}
+
+/// The result of [`BlockLoader::narrow`].
+#[derive(Default)]
+pub(crate) struct NarrowedBlocks {
+    /// In the order of the read.
+    pub(crate) parts: Vec<NarrowedPart>,
+    /// The number of blocks that the parts stand for. The others are left to the next step.
+    pub(crate) taken: usize,
+    pub(crate) loaded: Option<BlockBatch>,
+}
+
+/// The most bytes that a read of these subjects expects to load for one block.
+///
+/// Steps are planned with this estimate. If they counted whole blocks, each large one would take a
+/// step of its own, which would find and decompress the same page of copies again.
+pub(crate) fn expected_block_bytes(subjects: &[String]) -> usize {
+    match subjects.len() {
+        count @ 1..=MAX_SUBJECTS => count * BYTES_PER_SUBJECT,
+        _ => usize::MAX,
+    }
+}
+
+impl BlockLoader {
+    /// Loads copies and excerpts in place of blocks, where that is possible. The blocks are in the
+    /// order of the read. It takes no further one once they cost `max_bytes`, which includes those
+    /// that have yet to be read.
+    pub(crate) fn narrow(
+        &self,
+        stream: &Stream,
+        subjects: &[String],
+        blocks: &[BlockLocation],
+        backwards: bool,
+        max_bytes: usize,
+    ) -> NarrowedBlocks {
+        debug_assert!(max_bytes > 0);
+        let mut excerpts = Excerpts::new(self, stream, subjects);
+        let copies = match excerpts {
+            None => Vec::new(),
+            Some(_) if backwards => {
+                let ascending = Vec::from_iter(blocks.iter().rev().copied());
+                let mut copies = self.copies(stream, subjects, &ascending);
+                copies.resize(blocks.len(), Vec::new());
+                copies.reverse();
+                copies
+            }
+            Some(_) => self.copies(stream, subjects, blocks),
+        };
+        let mut narrowed = NarrowedBlocks::default();
+        narrowed.parts.reserve(blocks.len());
+        let mut unread_bytes = 0;
+        for (source, block) in blocks.iter().enumerate() {
+            if unread_bytes + excerpts.as_ref().map_or(0, Excerpts::cost) >= max_bytes {
+                break;
+            }
+            narrowed.taken += 1;
+            let copy = copies.get(source).map_or(&[][..], Vec::as_slice);
+            let Some(mut parts) = excerpts.as_mut().and_then(|it| it.add(block, copy)) else {
+                unread_bytes += block.len();
+                narrowed.parts.push(NarrowedPart { source, location: *block, loaded_at: None });
+                continue;
+            };
+            if backwards {
+                parts.reverse();
+            }
+            for (location, at) in parts {
+                narrowed.parts.push(NarrowedPart { source, location, loaded_at: Some(at) });
+            }
+        }
+        narrowed.loaded = excerpts.and_then(Excerpts::into_batch);
+        narrowed
+    }
+}
+
 /// Excerpts and blocks of one stream, one after the other.
-pub(crate) struct Excerpts<'a> {
+struct Excerpts<'a> {
     loader: &'a BlockLoader,
     stream: &'a Stream,
     /// Empty if all subjects are wanted.
     tags: Vec<u16>,
     bytes: Vec<u8>,
+    /// The size of the blocks that were read only to build their directories.
+    scanned_bytes: usize,
 }
 
 impl<'a> Excerpts<'a> {
     /// `None` if there are so many subjects that blocks are better read whole.
-    pub(crate) fn new(
-        loader: &'a BlockLoader,
-        stream: &'a Stream,
-        subjects: &[String],
-    ) -> Option<Excerpts<'a>> {
+    fn new(loader: &'a BlockLoader, stream: &'a Stream, subjects: &[String]) -> Option<Self> {
         (subjects.len() <= MAX_SUBJECTS).then_some(())?;
         let mut tags = Vec::new();
         for tag in subjects.iter().map(|subject| subject_tag(subject.as_bytes())) {
             tags.extend((!tags.contains(&tag)).then_some(tag));
         }
-        Some(Excerpts { loader, stream, tags, bytes: Vec::new() })
+        Some(Excerpts { loader, stream, tags, bytes: Vec::new(), scanned_bytes: 0 })
+    }
+
+    /// The bytes that it has read so far.
+    fn cost(&self) -> usize {
+        self.bytes.len() + self.scanned_bytes
     }
 
     /// Adds what stands for a block, given its [copy](BlockLoader::copies). `None` if it has to be
     /// read as usual, as it does with removed events or damage, which is not recorded here.
-    pub(crate) fn add(&mut self, block: &BlockLocation, copy: &[u8]) -> Option<Vec<Loaded>> {
+    fn add(&mut self, block: &BlockLocation, copy: &[u8]) -> Option<Vec<Loaded>> {
         match (copy.is_empty(), self.tags.is_empty()) {
             (true, true) => None,
             (false, true) => Some(self.add_whole(block, copy)),
@@ -116,6 +202,9 @@ impl<'a> Excerpts<'a> {
             && let indexes = directory.find(&self.tags)
             && indexes.len() * MIN_EVENTS_PER_MATCH <= block.count as usize
         {
+            if whole.is_some() {
+                self.scanned_bytes += block.len();
+            }
             return indexes.into_iter().map(|at| self.add_event(block, &directory, at)).collect();
         }
         Some(self.add_whole(block, &whole?))
@@ -135,7 +224,7 @@ impl<'a> Excerpts<'a> {
     }
 
     /// `None` if nothing was added.
-    pub(crate) fn into_batch(self) -> Option<BlockBatch> {
+    fn into_batch(self) -> Option<BlockBatch> {
         (!self.bytes.is_empty()).then(|| BlockBatch { bytes: self.bytes.into() })
     }
 }

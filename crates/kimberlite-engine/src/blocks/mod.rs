@@ -23,7 +23,7 @@ mod word_search;
 
 pub(crate) use self::batch::BlockBatch;
 pub use self::damage::{Damage, DamagedPlace};
-pub(crate) use self::excerpts::Excerpts;
+pub(crate) use self::excerpts::{NarrowedBlocks, expected_block_bytes};
 pub(crate) use self::later_removals::removed_ranges;
 pub(crate) use self::loader::{BlockLoader, HELD_BYTES, LogRole, missing_block};
 pub(crate) use self::page_end::page_end;

@@ -8,7 +8,7 @@ use kimberlite_log::{AttributeFilter, BlockLocation};
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{Attribute, Error, ErrorCode};
 
-use crate::blocks::{BlockBatch, BlockSearch, Excerpts};
+use crate::blocks::{BlockBatch, BlockSearch, NarrowedBlocks, expected_block_bytes};
 use crate::pool::Pipe;
 use crate::read::ReadPath;
 use crate::state::Stream;
@@ -153,6 +153,7 @@ impl<'a> History<'a> {
         let filter = AttributeFilter::new(types, self.subjects());
         let loader = &self.reads.cached_loader;
         let sources = (loader.index(), loader.cache.as_deref());
+        let bytes_per_block = expected_block_bytes(self.subjects());
         let mut rest = offsets.clone();
         let mut found = VecDeque::new();
         loop {
@@ -160,7 +161,7 @@ impl<'a> History<'a> {
             let mut bytes = 0;
             while step.len() < max_blocks && bytes < STEP_BYTES {
                 if let Some(block) = found.pop_front() {
-                    bytes += BlockLocation::len(&block);
+                    bytes += BlockLocation::len(&block).min(bytes_per_block);
                     step.push(block);
                 } else if rest.is_empty() {
                     break;
@@ -174,53 +175,48 @@ impl<'a> History<'a> {
             if step.is_empty() {
                 return Ok(None);
             }
-            if backwards {
-                step.reverse();
+            let parts = loader.narrow(self.stream, self.subjects(), &step, backwards, STEP_BYTES);
+            for postponed in step[parts.taken..].iter().rev() {
+                found.push_front(*postponed);
             }
-            if let Some(value) = self.visit_step(&step, (&offsets, types), backwards, &mut visit)? {
+            if let Some(value) = self.visit_step(parts, (&offsets, types), backwards, &mut visit)? {
                 return Ok(Some(value));
             }
             max_blocks = max_blocks.saturating_mul(4);
         }
     }
 
-    /// Loads ascending blocks, or excerpts in their place, and visits those with matching events.
+    /// Reads the blocks that are not loaded yet, and visits all that have matching events.
     fn visit_step<T>(
         &self,
-        blocks: &[BlockLocation],
+        NarrowedBlocks { parts, loaded, .. }: NarrowedBlocks,
         (offsets, types): (&Range<u64>, &[String]),
         backwards: bool,
         visit: &mut impl FnMut(&Matches<'_>) -> Result<ControlFlow<T>, Error>,
     ) -> Result<Option<T>, Error> {
         let History { reads, stream, .. } = *self;
-        let loader = &reads.cached_loader;
-        let mut excerpts = Excerpts::new(loader, stream, self.subjects());
-        let mut copies = loader.copies(stream, self.subjects(), blocks).into_iter();
-        // Each block, whether it is among the excerpts, and its place in its batch.
-        let mut places = Vec::with_capacity(blocks.len());
-        let mut stored = Vec::new();
-        let mut stored_bytes = 0;
-        for block in blocks {
-            let copy = copies.next().unwrap_or_default();
-            if let Some(parts) = excerpts.as_mut().and_then(|it| it.add(block, &copy)) {
-                places.extend(parts.into_iter().map(|(part, at)| (part, true, at)));
-            } else {
-                places.push((*block, false, stored_bytes));
-                stored.push(*block);
-                stored_bytes += block.len();
-            }
-        }
-        let excerpts = excerpts.and_then(Excerpts::into_batch);
-        self.budget.spend(stored_bytes + excerpts.as_ref().map_or(0, BlockBatch::len))?;
-        let stored = BlockBatch::read_from(loader, &stored, Some(stream))?;
+        let unread = parts.iter().filter(|part| part.loaded_at.is_none());
+        let mut ascending = Vec::from_iter(unread.map(|part| part.location));
         if backwards {
-            places.reverse();
+            ascending.reverse();
         }
+        let stored_bytes: usize = ascending.iter().map(BlockLocation::len).sum();
+        self.budget.spend(stored_bytes + loaded.as_ref().map_or(0, BlockBatch::len))?;
+        let stored = BlockBatch::read_from(&reads.cached_loader, &ascending, Some(stream))?;
+        let mut passed_bytes = 0;
         let mut tombstone = Vec::new();
         let mut indexes = Vec::new();
-        for (block, is_excerpt, at) in &places {
-            let batch = excerpts.as_ref().filter(|_| *is_excerpt).unwrap_or(&stored);
-            let view = batch.visible(&reads.loader, stream, (*at, block), &mut tombstone)?;
+        for part in &parts {
+            let block = &part.location;
+            let (batch, at) = match loaded.as_ref().zip(part.loaded_at) {
+                Some(place) => place,
+                None => {
+                    let before = passed_bytes;
+                    passed_bytes += block.len();
+                    (&stored, if backwards { stored_bytes - passed_bytes } else { before })
+                }
+            };
+            let view = batch.visible(&reads.loader, stream, (at, block), &mut tombstone)?;
             self.pick(block, &view, (offsets, types), &mut indexes)?;
             if !indexes.is_empty()
                 && let ControlFlow::Break(value) =

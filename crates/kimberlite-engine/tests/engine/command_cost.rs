@@ -91,6 +91,56 @@ fn a_subject_takes_one_small_read_per_event() {
     }
 }
 
+/// A step counts the bytes that it loads. A subject with one event in each large block takes a
+/// single step, and one that fills its blocks takes steps of the usual size.
+#[test]
+fn steps_count_the_bytes_that_they_load() {
+    let client = writer(&memory());
+    let stream_id = client.stream("shared");
+    let sparse = (0..250).map(|n| NewEvent::new(vec![0_u8; 100]).subject(format!("s/{n}")));
+    let sparse = Vec::from_iter(sparse);
+    let dense = vec![NewEvent::new(vec![0_u8; 3_500]).subject("dense"); 10];
+    for _ in 0..20 {
+        append(&client, stream_id, &sparse);
+        append(&client, stream_id, &dense);
+    }
+    let requests = |subject: &str| {
+        let filter = filter(&[], &[subject]);
+        let forwards = ReadFilteredRequest {
+            stream_id,
+            filter: filter.clone(),
+            max_events: 999,
+            ..Default::default()
+        };
+        let backwards = ReadBackwardsRequest {
+            stream_id,
+            filter,
+            before_offset: u64::MAX,
+            max_events: 999,
+            ..Default::default()
+        };
+        [Request::ReadFiltered(forwards), Request::ReadBackwards(backwards)]
+    };
+    let offsets = |request: &Request| {
+        Vec::from_iter(received(&client, request.clone()).unwrap().iter().map(|event| event.0))
+    };
+    let chunk_sizes = |request: Request| {
+        let mut payload = client.call(request).unwrap().payload.unwrap();
+        let chunks = std::iter::from_fn(|| next_chunk(&mut *payload, 1 << 20));
+        Vec::from_iter(chunks.map(|chunk| chunk.unwrap().len()))
+    };
+    for request in requests("s/7") {
+        // The first read also builds the blocks' directories.
+        assert_eq!(offsets(&request), Vec::from_iter((0..20_u64).map(|round| round * 260 + 7)));
+        wait_until("the segments are indexed", || chunk_sizes(request.clone()).len() == 1);
+    }
+    for request in requests("dense") {
+        assert_eq!(offsets(&request), Vec::from_iter((0..5_200_u64).filter(|at| at % 260 >= 250)));
+        let sizes = chunk_sizes(request);
+        assert!(sizes.iter().all(|size| *size < 256 << 10), "{sizes:?}");
+    }
+}
+
 /// A short stream reads the index once, however many segments it spans.
 #[test]
 fn a_short_stream_takes_one_read_per_block() {

@@ -4,31 +4,34 @@
 use std::collections::VecDeque;
 
 use super::runs::{MergedBlock, MergedBlocks, RunWriter};
-use crate::blocks::{BlockLoader, Excerpts};
+use crate::blocks::BlockLoader;
 
-/// Loads copies and excerpts in place of blocks of one stream, where that is possible.
-pub(super) fn narrow(loader: &BlockLoader, writer: &RunWriter, found: &mut MergedBlocks) {
-    let Some(stream) = found.queue.front().map(|block| block.stream.clone()) else { return };
-    let (subjects, backwards) = (&writer.filter.subjects, writer.before_offset.is_some());
-    let Some(mut excerpts) = Excerpts::new(loader, &stream, subjects) else { return };
-    let mut blocks = Vec::from(std::mem::take(&mut found.queue));
-    if backwards {
-        blocks.reverse();
-    }
+/// Loads copies and excerpts in place of blocks of one stream, where that is possible. Removes and
+/// returns the blocks that do not fit into a step of `max_bytes`.
+pub(super) fn narrow(
+    loader: &BlockLoader,
+    writer: &RunWriter,
+    found: &mut MergedBlocks,
+    max_bytes: usize,
+) -> VecDeque<MergedBlock> {
+    let mut blocks = std::mem::take(&mut found.queue);
+    debug_assert!(blocks.iter().all(|block| block.loaded_at.is_none()));
+    let Some(first) = blocks.front() else { return blocks };
     let locations = Vec::from_iter(blocks.iter().map(|block| block.location));
-    let mut copies = loader.copies(&stream, subjects, &locations).into_iter();
-    let mut narrowed = Vec::with_capacity(blocks.len());
-    for block in blocks {
-        let Some(parts) = excerpts.add(&block.location, &copies.next().unwrap_or_default()) else {
-            narrowed.push(block);
-            continue;
-        };
-        for (location, at) in parts.into_iter().filter(|it| it.0.end_offset() > block.from_offset) {
-            narrowed.push(MergedBlock { location, loaded_at: Some(at), ..block.clone() });
+    let subjects = &writer.filter.subjects;
+    let backwards = writer.before_offset.is_some();
+    let narrowed = loader.narrow(&first.stream, subjects, &locations, backwards, max_bytes);
+    found.queue.reserve(narrowed.parts.len());
+    for part in narrowed.parts {
+        let block = &blocks[part.source];
+        if part.loaded_at.is_none() || part.location.end_offset() > block.from_offset {
+            found.queue.push_back(MergedBlock {
+                location: part.location,
+                loaded_at: part.loaded_at,
+                ..block.clone()
+            });
         }
     }
-    if backwards {
-        narrowed.reverse();
-    }
-    (found.queue, found.loaded) = (VecDeque::from(narrowed), excerpts.into_batch());
+    found.loaded = narrowed.loaded;
+    blocks.split_off(narrowed.taken)
 }

@@ -39,6 +39,15 @@ const SEARCHES_PER_STEP: usize = 256;
 /// As how many of them a search by types or subjects counts; it may read blocks to list them.
 const COST_OF_A_FILTER: usize = 32;
 
+/// How many blocks one step takes.
+#[derive(Clone, Copy)]
+pub(super) struct StepLimits {
+    pub(super) bytes: usize,
+    /// A longer block counts only this much, because only a part of it is likely to be read.
+    pub(super) bytes_per_block: usize,
+    pub(super) blocks: usize,
+}
+
 /// Whose events are wanted.
 pub(super) enum Followed {
     /// Its places have the position 0.
@@ -256,13 +265,12 @@ impl BlockMerge {
         Place { position, stream_id: block.stream.identity.stream_id, offset }
     }
 
-    /// Adds the next blocks, within `limits` for their bytes and their number. That may be none although
-    /// it is not caught up.
+    /// Adds the next blocks, within `limits`. That may be none although it is not caught up.
     pub(super) fn step(
         &mut self,
         reads: &ReadPath,
         filter: &EventFilter,
-        limits: (usize, usize),
+        limits: StepLimits,
         found: &mut MergedBlocks,
     ) -> Result<(), Error> {
         let mut round = match self.round.take() {
@@ -376,13 +384,13 @@ impl Round {
         &mut self,
         reads: &ReadPath,
         filter: &AttributeFilter,
-        (max_bytes, max_blocks): (usize, usize),
+        limits: StepLimits,
         barrier: u64,
         found: &mut VecDeque<MergedBlock>,
     ) -> Result<(), Error> {
         let (mut searches, mut bytes) = (0, 0);
         let may_scan = self.cursors.len() > 1;
-        while searches < SEARCHES_PER_STEP && bytes < max_bytes && found.len() < max_blocks {
+        while searches < SEARCHES_PER_STEP && bytes < limits.bytes && found.len() < limits.blocks {
             let at = if let Some(&at) = self.unknown.last() {
                 searches += if filter.allows_all() { 1 } else { COST_OF_A_FILTER };
                 self.search(reads, filter, at)?;
@@ -403,7 +411,8 @@ impl Round {
                     self.start_scan(reads, filter, [previous, location]);
                     break;
                 }
-                (bytes, self.returned) = (bytes + location.len(), self.returned + 1);
+                bytes += location.len().min(limits.bytes_per_block);
+                self.returned += 1;
                 let from_offset = cursor.from_offset.unwrap_or(0);
                 if !self.backwards {
                     cursor.from_offset = Some(location.end_offset());

@@ -11,11 +11,12 @@ use kimberlite_wire::runs::write_progress_at;
 use kimberlite_wire::{DataClass, Error, ErrorCode, Operation, Place, limit};
 
 use super::excerpts;
-use super::merge::BlockMerge;
+use super::merge::{BlockMerge, StepLimits};
 use super::runs::{MergedBlocks, RunWriter, WrittenRuns};
 use super::standing_record::StandingRecord;
 use super::unsent::{Recipe, SMALL_BYTES, UnsentRuns};
 use crate::audit::{AuditTicket, Delivery, RecordedFilter, StreamAccess, TypeSearch};
+use crate::blocks::expected_block_bytes;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::events::stream_access;
@@ -193,22 +194,18 @@ impl RunsPayload {
             return self.release(runs, None);
         }
         let mut runs = WrittenRuns::default();
-        let mut result = Ok(());
-        if self.blocks.queue.is_empty() {
-            // Nearly every block has a match. If some lack one, the steps grow.
-            let left = usize::try_from(self.writer.events_left()).unwrap_or(usize::MAX);
-            let limits = (STEP_BYTES, left.max(self.taken_blocks));
-            result = self.merge.step(&self.reads, &self.writer.filter, limits, &mut self.blocks);
-            self.taken_blocks = self.taken_blocks.saturating_add(self.blocks.queue.len());
-            if self.is_read() {
-                excerpts::narrow(&self.reads.cached_loader, &self.writer, &mut self.blocks);
-            }
-        }
+        let mut result = if self.blocks.queue.is_empty() { self.take_blocks() } else { Ok(()) };
+        let mut postponed = if self.is_read() {
+            excerpts::narrow(&self.reads.cached_loader, &self.writer, &mut self.blocks, STEP_BYTES)
+        } else {
+            VecDeque::new()
+        };
         let mut recipe = self.recipe();
-        if !self.blocks.queue.is_empty() {
+        if !self.blocks.queue.is_empty() || !postponed.is_empty() {
             // A search that has failed fails again after the blocks before it.
             result = self.writer.write(&self.reads, &mut self.blocks, &mut runs);
         }
+        self.blocks.queue.append(&mut postponed);
         recipe.iter_mut().for_each(|recipe| recipe.bytes.end += runs.bytes.len());
         self.must_yield = runs.bytes.is_empty();
         let is_through = result.is_ok() && self.blocks.queue.is_empty() && !self.writer.is_full();
@@ -235,6 +232,21 @@ impl RunsPayload {
             self.end = Some(history.run(&self.reads, stream, &filter.subjects, *first_offset));
         }
         self.gather(runs, recipe);
+    }
+
+    /// Fills the empty queue with the blocks that are expected to fit into a step.
+    fn take_blocks(&mut self) -> Result<(), Error> {
+        let filter = &self.writer.filter;
+        // A subscription reads whole blocks.
+        let bytes_per_block =
+            if self.is_read() { expected_block_bytes(&filter.subjects) } else { usize::MAX };
+        // Nearly every block has a match. If some lack one, the steps grow.
+        let left = usize::try_from(self.writer.events_left()).unwrap_or(usize::MAX);
+        let blocks = left.max(self.taken_blocks);
+        let limits = StepLimits { bytes: STEP_BYTES, bytes_per_block, blocks };
+        let result = self.merge.step(&self.reads, filter, limits, &mut self.blocks);
+        self.taken_blocks = self.taken_blocks.saturating_add(self.blocks.queue.len());
+        result
     }
 
     /// How the runs of the current blocks can be written again, if they may be large.
