@@ -16,7 +16,7 @@ use crate::net::disk_waits::{ReadTask, is_disk_slow};
 type Chunk = Option<Result<Bytes, Error>>;
 
 /// The most chunks that one task fetches. A read by subject can have several small ones, because
-/// the engine limits each by the size of the blocks that its events come from.
+/// the engine also limits each by the blocks that it has searched.
 const CHUNKS_PER_TASK: usize = 8;
 
 /// Passes a payload's wake-up on to its request, and notes it. The request is also woken when the

@@ -11,8 +11,8 @@ use kimberlite_client::{
     Executor, Page, ReadOptions, Stop, ValueRef, bind_labeled,
 };
 use kimberlite_wire::{
-    Attributes, DataClass, Error, EventBatch, ListStreamsRequest, NewEvent, Request, Response,
-    SubjectCondition,
+    Attributes, DataClass, Error, ErrorCode, EventBatch, ListStreamsRequest, NewEvent, Request,
+    Response, SubjectCondition,
 };
 
 use super::fields::Fields;
@@ -181,10 +181,13 @@ pub(super) fn read(mut call: Call, fields: &mut Fields) -> Result<Work, Error> {
     Ok(Box::pin(async move {
         call.out.json.raw("{\"events\":[");
         let mut start = None;
+        let mut first_offset = None;
         loop {
             read.max_bytes = page_bytes(&call.executor.session.shared) as u64;
             // The client fails if the name belongs to another stream than on the page before.
-            let page = call.client.read_named(&stream, &read, &call.options).await?;
+            let page = call.client.read_named(&stream, &read, &call.options).await;
+            let page = page.map_err(|error| with_unsent_events(error, first_offset))?;
+            first_offset = first_offset.or(page.events().next().map(|event| event.offset));
             let (position, end) = *start.get_or_insert((page.position(), page.stream_end_offset()));
             call.out.reserve(held_bytes(&page) + page.count() * EVENT_FIELD_BYTES);
             for event in page.events_with_sources() {
@@ -207,6 +210,18 @@ pub(super) fn read(mut call: Call, fields: &mut Fields) -> Result<Work, Error> {
             }
         }
     }))
+}
+
+/// The value of REMOVED is the offset at which a reader continues. A failed response delivers none
+/// of its events, so that offset must not lie beyond the first of them.
+fn with_unsent_events(error: Error, first_offset: Option<u64>) -> Error {
+    match first_offset {
+        Some(offset) if error.code == ErrorCode::Removed => {
+            let context = format!("the read passed retained events from offset {offset}");
+            error.with_context(context).with_value(offset)
+        }
+        _ => error,
+    }
 }
 
 pub(super) fn held_bytes(page: &Page) -> usize {

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use kimberlite_client::{DeleteStreamOptions, EraseSubjectOptions};
+use kimberlite_client::{
+    DeleteStreamOptions, EraseSubjectOptions, PlaceHoldOptions, SetPolicyOptions,
+};
+use kimberlite_testbed::wait_until;
 use serde_json::json;
 
 use super::client::Http;
@@ -161,4 +164,23 @@ fn an_id_passes_unmatched_events() {
         let (mut resumed, _) = http.subscribe(query, &[("Last-Event-ID", &later.id)]);
         assert_eq!(resumed.message().json()["data"], 4);
     }
+}
+
+/// A read that fails at an expired range does not direct its caller past the events before it.
+#[test] // slow
+fn an_expired_range_does_not_hide_earlier_events() {
+    let (server, mut http) = start("");
+    for (subject, data) in [("held", 1), ("other", 2), ("held", 3)] {
+        append(&mut http, "visits", subject, &[data]);
+    }
+    let client = native(&server);
+    client.place_hold("case", &PlaceHoldOptions::default().subject("held"), &NONE).unwrap();
+    let policy = SetPolicyOptions::default().prefix("visits").expire_after(Duration::from_secs(1));
+    client.set_policy(&policy, &NONE).unwrap();
+    wait_until("the expiry", || client.expire(&Default::default(), &NONE).unwrap().expired > 0);
+    assert_eq!(http.get(EVENTS).problem(410, "REMOVED")["value"], 0);
+    let from_range = http.get(&format!("{EVENTS}?from_offset=1"));
+    assert_eq!(from_range.problem(410, "REMOVED")["value"], 2);
+    let retained = http.get(&format!("{EVENTS}?skip_expired=true")).ok()["events"].take();
+    assert_eq!(column(&retained, "data"), json!([1, 3]));
 }
