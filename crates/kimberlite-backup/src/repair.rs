@@ -140,13 +140,23 @@ async fn remove_again(
     .await
 }
 
+/// The most losses that an error names.
+const LISTED_LOSSES: usize = 20;
+
 /// The copy still has what the directory has lost, so a restore is the remedy.
 fn check_nothing_lost(losses: &[ProtectedLoss]) -> Result<(), Error> {
-    let Some(first) = losses.first() else { return Ok(()) };
+    if losses.is_empty() {
+        return Ok(());
+    }
+    let listed = Vec::from_iter(losses.iter().take(LISTED_LOSSES).map(ProtectedLoss::to_string));
+    let mut lost = listed.join("; ");
+    if losses.len() > LISTED_LOSSES {
+        lost += &format!("; and {} more", losses.len() - LISTED_LOSSES);
+    }
     let detail = format!(
-        "the segments are repaired, but the directory lacks the copy's newest entries. Repeating \
-         their expiries has taken events that a summary, a unique value, a hold or a retention \
-         period may protect, the first in {first}; restore the backup into a new directory"
+        "the segments are repaired and the database has a new id, but it lacks the copy's newest \
+         entries. Repeating their expiries has taken events that a summary, a unique value, a hold \
+         or a retention period may protect, in {lost}. Restore the backup into a new directory"
     );
     Err(Error::new(ErrorCode::Corruption, detail))
 }

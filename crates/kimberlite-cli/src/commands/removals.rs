@@ -93,8 +93,8 @@ enum Action {
     Statement(StatementArgs),
     /// States that a request's calls have been repeated, where the database cannot tell
     ///
-    /// Only requests that an earlier version started can need it. It clears the blockers
-    /// `interrupted` and `unknown`, so repeat those calls first. It erases nothing, needs
+    /// A request can need it after a restore, or if an earlier version started it. It clears the
+    /// blockers `interrupted` and `unknown`, so repeat those calls first. It erases nothing, needs
     /// allow_removal, and is audited. The exit code is 6 if events are still kept.
     Settle(SettleArgs),
     /// Makes requests wait for a backup that could not report itself

@@ -14,7 +14,7 @@ pub(super) const MIN_OPEN_FILES: u64 = 16;
 #[non_exhaustive]
 pub struct ResourcesConfig {
     /// The memory that the caches, queries, requests and buffers share. 0 means half of the memory
-    /// of the machine or container, but at least 256 MiB and at most 4 GiB.
+    /// of the machine or container, but at least 256 MiB and at most 4 GiB; outside Linux, 2 GiB.
     pub memory_bytes: u64,
     /// How many segments and index files stay open. 0 means as many as the descriptor limit and the
     /// memory allow.
