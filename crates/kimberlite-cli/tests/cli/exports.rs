@@ -91,16 +91,21 @@ fn append(home: &Home, stream: &str, number: u64) {
     ok(home, &format!("append {stream} {number} --create phi --subject p{number}"));
 }
 
-/// Expires all events of the stream `s` before an offset.
+/// Expires all events of the stream `s` before an offset. At most two events may follow it. Each
+/// needs a hold, because expiry passes a held event.
 fn expire(home: &Home, end: u64) {
-    notes(home, &format!("holds place rest --subject p{end} --in-advance"));
+    for number in [end, end + 1] {
+        notes(home, &format!("holds place rest-{number} --subject p{number} --in-advance"));
+    }
     notes(home, "policies set --stream s --expire-after 1s --yes");
     wait_until("the expiry", || {
         home.run(&words("expire --yes"));
         json_lines(&ok(home, "streams list -f ndjson"))[0]["first_offset"] == end
     });
     notes(home, "policies set --stream s --replace --yes");
-    notes(home, "holds release rest");
+    for number in [end, end + 1] {
+        notes(home, &format!("holds release rest-{number}"));
+    }
 }
 
 /// The data of a file's events, after importing it.

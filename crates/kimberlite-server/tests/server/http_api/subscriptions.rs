@@ -178,9 +178,9 @@ fn an_expired_range_does_not_hide_earlier_events() {
     let policy = SetPolicyOptions::default().prefix("visits").expire_after(Duration::from_secs(1));
     client.set_policy(&policy, &NONE).unwrap();
     wait_until("the expiry", || client.expire(&Default::default(), &NONE).unwrap().expired > 0);
-    assert_eq!(http.get(EVENTS).problem(410, "REMOVED")["value"], 0);
+    assert_eq!(http.get(EVENTS).problem(410, "REMOVED")["value"], "0");
     let from_range = http.get(&format!("{EVENTS}?from_offset=1"));
-    assert_eq!(from_range.problem(410, "REMOVED")["value"], 2);
+    assert_eq!(from_range.problem(410, "REMOVED")["value"], "2");
     let retained = http.get(&format!("{EVENTS}?skip_expired=true")).ok()["events"].take();
     assert_eq!(column(&retained, "data"), json!([1, 3]));
 }
