@@ -1,7 +1,7 @@
 //! Numbers a subject's events in their metadata.
 //!
 //! The aggregates of release 0.1.1 detect removed events by these numbers. This release reads them
-//! only for removals that have set no marks.
+//! only for removals that have set no marks, and in [imported streams](super::imported).
 
 use std::ops::ControlFlow;
 

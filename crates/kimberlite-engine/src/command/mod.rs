@@ -11,6 +11,7 @@ mod counter;
 mod digest;
 mod events;
 mod gaps;
+mod imported;
 mod load;
 mod metadata;
 mod page;

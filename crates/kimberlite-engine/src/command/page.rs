@@ -10,6 +10,7 @@ use kimberlite_wire::{
 
 use super::counter::estimate_at;
 use super::gaps::Gap;
+use super::imported::NewestMetadata;
 use super::scan::{History, Matches, Order};
 use super::version::Expiry;
 use crate::read::subject_history::{has_erasure_mark, is_interrupted, may_lack_erasure_mark};
@@ -42,6 +43,7 @@ struct ReadEvents {
     has_more: bool,
     /// An import stores a placeholder for each erased event.
     has_placeholder: bool,
+    newest_metadata: NewestMetadata,
     may_lack_mark: bool,
     has_request_id: bool,
 }
@@ -119,6 +121,13 @@ impl PageReader<'_> {
                 false => self.history.subject_gap(summary, expiry, true)?,
             };
         }
+        if known.is_whole && gap.is_none() && events.newest_metadata.has_jumped(known.event_count) {
+            // Only a load from the newest summary can tell whether the jump matters.
+            let last_number = known.event_count.saturating_sub(1);
+            if self.skips_placeholder(last, last_number)? {
+                return Ok(None);
+            }
+        }
         let mut page = self.finish(events, (known.event_count, expiry), gap, position);
         if let Some(page) = &mut page {
             page.loaded.version.is_whole &= known.is_whole;
@@ -147,10 +156,16 @@ impl PageReader<'_> {
             let gap = history.subject_gap(summary, expiry, events.may_lack_mark)?;
             gap.or(has_expired.then_some(Gap::Expired))
         };
-        let gap = gap.or(events.has_placeholder.then_some(Gap::Erased));
+        let mut gap = gap.or(events.has_placeholder.then_some(Gap::Erased));
         let lacks_request_id = summary.is_none() && !events.has_more && !events.has_request_id;
         let first_number = history.first_number(summary, expiry)?;
         let first_number = first_number.unwrap_or_else(|| estimate_at(start, expiry.term != 0));
+        if gap.is_none()
+            && events.newest_metadata.has_jumped(first_number)
+            && self.skips_placeholder(start, first_number)?
+        {
+            gap = Some(Gap::Erased);
+        }
         let page = self.finish(events, (first_number, expiry), gap, position);
         Ok(page.map(|mut page| {
             page.loaded.resets = true;
@@ -220,6 +235,14 @@ impl PageReader<'_> {
             && [read.start, read.end - 1].iter().any(|at| removed.may_affect_subject(*at, position))
     }
 
+    /// Whether an import has replaced one of the subject's events from `start` on.
+    fn skips_placeholder(&self, start: u64, first_number: u64) -> Result<bool, Error> {
+        if self.history.is_whole_stream() {
+            return Ok(false);
+        }
+        self.history.skips_placeholder(start..self.end, first_number)
+    }
+
     fn has_erasure_after(&self, position: u64) -> bool {
         self.history.stream.removed().is_some_and(|it| it.gaps.has_erasure_after(position))
     }
@@ -245,11 +268,14 @@ impl PageReader<'_> {
             events.first.get_or_insert((found.offset(found.indexes[0]), timestamp_ns));
             events.last = Some((found.last_offset(), timestamp_ns));
             sent.clear();
-            for (index, event_type) in found.values(Attribute::Type) {
+            let metadata = found.values(Attribute::Metadata);
+            for ((index, event_type), (_, metadata)) in found.values(Attribute::Type).zip(metadata)
+            {
                 let offset = found.offset(index);
                 if offset < first_sent {
                     continue;
                 }
+                events.newest_metadata.note(metadata, events.count);
                 events.count += 1;
                 if event_type == PLACEHOLDER.as_bytes() {
                     events.has_placeholder = true;

@@ -261,3 +261,17 @@ fn a_json_value_keeps_its_collation() {
         }
     }
 }
+
+/// `INTERSECT` and `EXCEPT` match text with a JSON value or an integer as `IN` does.
+#[test]
+fn set_operators_match_text_as_it_is_written() {
+    let admin = database();
+    let fields = "SELECT data ->> 'x' FROM fields WHERE id < 5";
+    for text in ["SELECT subject FROM codes", "SELECT code FROM v"] {
+        finds(&admin, &format!("{text} INTERSECT {fields} ORDER BY 1"), "250.10,7,true");
+        finds(&admin, &format!("{fields} EXCEPT {text} ORDER BY 1"), "9,north");
+        finds(&admin, &format!("{text} INTERSECT SELECT id FROM fields ORDER BY 1"), "1,7");
+        let unmatched = format!("SELECT count(*) FROM ({text} EXCEPT {fields})");
+        finds(&admin, &unmatched, "5");
+    }
+}

@@ -22,6 +22,9 @@ pub(super) enum Choice {
     Conditional,
     /// The first branch is the result, and the other is only tested for equality with it.
     First,
+    /// By equality with each other, as in `INTERSECT`. Text equals a JSON value or an integer as
+    /// that is written, so those become text. Other branches keep their values.
+    Matched,
 }
 
 /// Converts all branches to the type of the most specific one.
@@ -133,7 +136,7 @@ impl Target {
         match self.value_type {
             Type::Time(_, unit) => self.time(branch, unit, is_ranked),
             Type::Date => self.date(branch, is_ranked),
-            Type::Label | Type::Text => self.text(branch, is_ranked),
+            Type::Label | Type::Text => self.text(branch, choice),
             Type::Number if branch.string.is_some() => self.number(branch, is_ranked),
             Type::Number if branch.may_be_no_number() && branch.value_type != Type::Blob => {
                 Some(Operand::new(call!("kimberlite_number", branch.unquoted()), Type::Untyped))
@@ -157,19 +160,23 @@ impl Target {
         self.relabeled(Operand { sql, is_constant: true, ..Operand::default() })
     }
 
-    fn text(&self, branch: &Operand, is_ranked: bool) -> Option<Operand> {
+    fn text(&self, branch: &Operand, choice: Choice) -> Option<Operand> {
         // An attribute keeps its type, so that its index applies to a compound query.
         if branch.value_type == Type::Label {
             return Some(Operand { is_declared: self.is_declared, ..branch.clone() });
         } else if branch.string.is_some() {
             return Some(self.relabeled(branch.clone()));
+        } else if choice == Choice::Matched
+            && (is_untyped(branch) || branch.value_type.is_integer())
+        {
+            return Some(Operand { value_type: Type::Text, ..self.converted(branch) });
         } else if self.value_type == Type::Label && is_untyped(branch) {
             // Either value may be meant as a number, which `min` and `max` check in each row.
             return Some(branch.clone());
         }
         let text = if branch.is_text() {
             self.relabeled(branch.clone())
-        } else if is_ranked && is_untyped(branch) {
+        } else if choice == Choice::Ranked && is_untyped(branch) {
             self.converted(branch)
         } else {
             return None;

@@ -155,7 +155,11 @@ impl<'a> Rewriter<'a> {
             self.analyze(select, &arms[0].columns);
             self.scopes.pop();
         }
-        self.unify_arms(&mut arms, usage)?;
+        let matches_rows = others
+            .iter()
+            .any(|o| matches!(o.operator, CompoundOperator::Intersect | CompoundOperator::Except));
+        let choice = if matches_rows { Choice::Matched } else { Choice::Conditional };
+        self.unify_arms(&mut arms, usage, choice)?;
         let is_recursive = match usage {
             Usage::Table(Some(index)) => check_recursion(&self.ctes[index], &arms)?,
             _ => false,
@@ -194,14 +198,14 @@ impl<'a> Rewriter<'a> {
     }
 
     /// Converts the corresponding columns of planned SELECTs to one type.
-    fn unify_arms(&mut self, arms: &mut [Arm], usage: Usage) -> Result<()> {
+    fn unify_arms(&mut self, arms: &mut [Arm], usage: Usage, choice: Choice) -> Result<()> {
         for index in 0..arms[0].columns.len() {
             if arms.len() == 1 && arms[0].columns[index].value.decimal_type().is_none() {
                 continue;
             }
             let mut values =
                 Vec::from_iter(arms.iter().map(|arm| arm.columns[index].value.clone()));
-            unify(&mut Vec::from_iter(&mut values), Choice::Conditional)?;
+            unify(&mut Vec::from_iter(&mut values), choice)?;
             for (arm, value) in arms.iter_mut().zip(values) {
                 let value = as_number(&value).filter(|_| usage == Usage::Result).unwrap_or(value);
                 arm.columns[index].facts = match value.sql == arm.columns[index].value.sql {

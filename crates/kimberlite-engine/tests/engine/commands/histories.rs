@@ -237,6 +237,28 @@ fn a_placeholder_is_a_gap() {
     assert_eq!([state(&site, part("")), state(&site, snapshot(part(""), known))], ["S", "S"]);
 }
 
+/// A placeholder has no subject, so it is a gap only for a subject whose numbers jump across it.
+#[test]
+fn a_placeholder_is_a_gap_of_the_subject_that_skips_it() {
+    let site = Site::new(1);
+    let numbered = |subject: &str, data: &str, number: u64| {
+        decided(data).subject(subject).metadata(format!("{{\"subjectsequence\":{number}}}"))
+    };
+    let placeholder = NewEvent::new("").event_type(system_event_type::PLACEHOLDER);
+    let stream = site.stream("s");
+    site.write(stream, &[numbered("jumped", "1", 0), numbered("jumped", "2", 5)]);
+    site.write(stream, &["middle", "whole", "closed"].map(|it| numbered(it, "1", 0)));
+    let known = version_of(&site, part("middle"));
+    site.write(stream, &[placeholder]);
+    site.write(stream, &["middle", "closed", "start"].map(|it| numbered(it, "3", 2)));
+    site.write(stream, &[numbered("whole", "2", 1), numbered("closed", "S", 3)]);
+    let subjects = ["middle", "start", "whole", "closed", "jumped"];
+    assert_eq!(subjects.map(|it| state(&site, part(it))), ["erased", "erased", "12", "S", "12"]);
+    assert_eq!(state(&site, snapshot(part("middle"), known)), "erased");
+    command([lenient("middle")]).run(&site, &["S"]).unwrap();
+    assert_eq!(state(&site, part("middle")), "S");
+}
+
 #[test]
 fn invalid_commands_are_rejected() {
     let site = Site::new(1);
