@@ -46,7 +46,7 @@ def _decode_streams(completion: Completion) -> list[StreamInfo]:
     from kimberlite._results import StreamInfo
 
     address, count = STREAM_LIST.unpack(string_at(completion.result, STREAM_LIST.size))
-    streams = []
+    streams: list[StreamInfo] = []
     for fields in STREAM_INFO.iter_unpack(string_at(address, count * STREAM_INFO.size)):
         stream_id, end, created_ns, last_ns, data_bytes, name, size, data_class, head = fields
         info = StreamInfo(
