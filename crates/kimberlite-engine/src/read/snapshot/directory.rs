@@ -95,7 +95,9 @@ impl StreamDirectory for TenantSnapshot {
     ) -> Option<Vec<u64>> {
         // Searching a few streams takes less time than listing the newest segment for all tenants.
         let count = self.applied.catalogue().tenant(self.tenant_id)?.stream_count();
-        (count > FEW_STREAMS && !filter.has_type(ERASED_TYPE.as_bytes())).then_some(())?;
+        if count <= FEW_STREAMS || filter.has_type(ERASED_TYPE.as_bytes()) {
+            return None;
+        }
         let mut ids = self.loader.index().streams_with(filter, self.position, may_continue)?;
         let catalogue = self.applied.catalogue();
         let is_listed = |stream: &Arc<Stream>| {

@@ -53,7 +53,8 @@ impl EventScope {
             _ => table.count_at(position - 1),
         };
         let ids = self.keys.ids(table)?;
-        let (start, end) = (count_before(self.positions.start)?, count_before(self.positions.end)?);
+        let start = count_before(self.positions.start)?;
+        let end = count_before(self.positions.end)?;
         Ok(ids.start.max(start)..ids.end.min(end))
     }
 }
