@@ -55,7 +55,7 @@ func (c *Client) ConsumeBatches(
 	return c.consume(ctx, group, params, handler)
 }
 
-// consume passes each of a worker's pages to the handler, and settles it.
+// consume passes each of a worker's events or batches to the handler, and settles it.
 func (c *Client) consume(
 	ctx context.Context, group string, params ConsumeParams, handler BatchHandler,
 ) (err error) {
@@ -78,7 +78,7 @@ func (c *Client) consume(
 	}()
 	uncancelled := context.WithoutCancel(ctx)
 	for {
-		events, err := worker.Next(ctx)
+		events, err := worker.receive(ctx)
 		if err != nil {
 			return unlessStopped(ctx, err)
 		}
@@ -104,7 +104,18 @@ func (c *Client) consume(
 	}
 }
 
-func (c *Client) join(ctx context.Context, group string, p ConsumeParams) (*Subscription, error) {
+// groupWorker is a member of a worker group. Only the goroutine in consume uses it.
+type groupWorker struct {
+	*Subscription
+	takesBatches bool
+	// page is the last page, unless that was a batch. Its events after the first are a preview:
+	// one may be handled only if the library returns its index.
+	page []Event
+	// The library's outputs escape to the heap, so local variables would be allocated per event.
+	index, detail uintptr
+}
+
+func (c *Client) join(ctx context.Context, group string, p ConsumeParams) (*groupWorker, error) {
 	var pinner runtime.Pinner
 	defer pinner.Unpin()
 	options := native.SubscribeOptions{Flags: native.SubscribeAllStreams | native.SubscribeWorker}
@@ -114,7 +125,32 @@ func (c *Client) join(ctx context.Context, group string, p ConsumeParams) (*Subs
 		return nil, err
 	}
 	params.Filter = cmp.Or(params.Filter, &Filter{})
-	return c.subscribe(ctx, "open_reader", &pinner, &options, params)
+	subscription, err := c.subscribe(ctx, "open_reader", &pinner, &options, params)
+	if err != nil {
+		return nil, err
+	}
+	return &groupWorker{Subscription: subscription, takesBatches: p.BatchSize != 0}, nil
+}
+
+// receive waits for the next event or batch. The previous one must be settled.
+func (w *groupWorker) receive(ctx context.Context) ([]Event, error) {
+	// An event counts as running once the library returns its index, so a stop is checked first.
+	if w.page != nil && ctx.Err() == nil && !w.isClosed() {
+		w.detail = 0
+		if code := native.SubscriptionNextInPage(w.handle, &w.index, &w.detail); code != 0 {
+			return nil, taken(code, w.detail)
+		}
+		if w.index != 0 {
+			return w.page[w.index : w.index+1], nil
+		}
+	}
+	w.page = nil
+	events, err := w.Next(ctx)
+	if err != nil || w.takesBatches {
+		return events, err
+	}
+	w.page = events
+	return events[:1], nil
 }
 
 // unlessStopped drops an error that only reports the end of the context or the subscription.
@@ -156,29 +192,29 @@ func (p *ConsumeParams) report(group string, failure error, event Event) error {
 	return nil
 }
 
-func (s *Subscription) settle(failure error) error {
+func (w *groupWorker) settle(failure error) error {
 	if failure == nil {
-		return s.report(native.HandlerHandled, "")
+		return w.report(native.HandlerHandled, "")
 	}
-	return s.report(outcomeOf(failure), errorType(failure))
+	return w.report(outcomeOf(failure), errorType(failure))
 }
 
-func (s *Subscription) report(outcome uint32, name string) error {
-	var detail uintptr
-	code := native.SubscriptionSettleWith(s.handle, outcome,
-		unsafe.StringData(name), uintptr(len(name)), &detail)
-	return taken(code, detail)
+func (w *groupWorker) report(outcome uint32, name string) error {
+	w.detail = 0
+	code := native.SubscriptionSettleWith(w.handle, outcome,
+		unsafe.StringData(name), uintptr(len(name)), &w.detail)
+	return taken(code, w.detail)
 }
 
 // leave commits the settled events, releases the partitions and closes the worker.
-func (s *Subscription) leave() error {
-	defer s.Close()
+func (w *groupWorker) leave() error {
+	defer w.Close()
 	ctx := context.Background()
-	call, err := s.client.connected().begin(ctx)
+	call, err := w.client.connected().begin(ctx)
 	if err != nil {
 		return err
 	}
 	defer call.Release()
-	return s.client.finish(ctx, call, native.SubmitSubscriptionLeave(s.handle, call.Queue(),
+	return w.client.finish(ctx, call, native.SubmitSubscriptionLeave(w.handle, call.Queue(),
 		&call.Options, call.Tag, &call.Operation, &call.Detail))
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -43,6 +44,52 @@ func TestConsumeStopsDuringAHandler(t *testing.T) {
 	consumeOne(t, client, 0, io.EOF)
 	consumeOne(t, client, 0, nil)
 	consumeOne(t, client, 1, nil)
+}
+
+// In a backlog, pages have previews. A failure and a stop apply to the delivered event, and each
+// event is handled once, in order per subject.
+func TestConsumeHandlesPreviews(t *testing.T) {
+	const total, subjects, failing = 300, 7, 150
+	client := kimberlitetest.Open(t)
+	stream(t, client)
+	var events []kimberlite.NewEvent
+	want, handled := map[string][]kimberlite.Offset{}, map[string][]kimberlite.Offset{}
+	for offset := range kimberlite.Offset(total) {
+		subject := fmt.Sprint("patient/", offset%subjects)
+		events = append(events, kimberlite.NewEvent{Data: []byte("x"), Subject: subject})
+		want[subject] = append(want[subject], offset)
+	}
+	must(client.AppendNamed(background, "events", events))
+	var failed []kimberlite.Offset
+	params := kimberlite.ConsumeParams{Backoff: time.Millisecond}
+	params.OnError = func(_ error, event kimberlite.Event) error {
+		failed = append(failed, event.Offset)
+		return nil
+	}
+	count := 0
+	for _, limit := range []int{200, total} {
+		ctx, stop := context.WithTimeout(background, time.Minute)
+		must(0, client.Consume(ctx, "g", func(_ context.Context, event kimberlite.Event) error {
+			if event.Offset == failing && failed == nil {
+				return io.EOF
+			}
+			handled[event.Subject()] = append(handled[event.Subject()], event.Offset)
+			if count++; count == limit {
+				stop()
+			}
+			return nil
+		}, params))
+		stop()
+		if count != limit {
+			t.Fatalf("handled %d events; want %d", count, limit)
+		}
+	}
+	if !maps.EqualFunc(handled, want, slices.Equal) {
+		t.Error("handled", handled)
+	}
+	if !slices.Equal(failed, []kimberlite.Offset{failing}) {
+		t.Error("OnError received", failed)
+	}
 }
 
 // An idle worker ends normally with its context, and fails when its client closes.
