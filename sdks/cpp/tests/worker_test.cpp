@@ -6,6 +6,7 @@
 #include <chrono>
 #include <cstddef>
 #include <iterator>
+#include <map>
 #include <optional>
 #include <stdexcept>
 #include <string>
@@ -104,6 +105,37 @@ TEST_F(WorkerTest, AMissedDeadlineIsAFailure) {
     while (!has_timed_out()) std::this_thread::yield();
     worker.stop();
   }));
+}
+
+// In a backlog, pages have previews. A failure and a stop apply to the delivered event, and each
+// event is handled once, in order per subject.
+TEST_F(WorkerTest, Previews) {
+  using BySubject = std::map<std::string, std::vector<kimberlite::Offset>>;
+  std::vector<kimberlite::NewEvent> events;
+  BySubject expected;
+  for (kimberlite::Offset offset = 0; offset < 300; ++offset) {
+    const std::string subject = "patient/" + std::to_string(offset % 7);
+    events.push_back({.data = "x", .subject = subject});
+    expected[subject].push_back(offset);
+  }
+  ASSERT_TRUE(client.append(stream, events));
+  options.partitions = 8;
+  BySubject handled;
+  bool has_failed = false;
+  for (const int limit : {200, 300}) {
+    auto worker = *client.worker("group", {}, options);
+    EXPECT_TRUE(worker.consume([&](const kimberlite::Event &event) {
+      if (event.offset == 150 && !has_failed) {
+        has_failed = true;
+        return false;
+      }
+      handled[std::string(*event.subject())].push_back(event.offset);
+      if (++calls == limit) worker.stop();
+      return true;
+    }));
+    ASSERT_EQ(calls, limit);
+  }
+  EXPECT_EQ(handled, expected);
 }
 
 // Batches have 100 events by default, and each method rejects the other's worker.

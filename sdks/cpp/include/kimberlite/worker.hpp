@@ -2,6 +2,7 @@
 
 #include <kimberlite-ffi.h>
 
+#include <cstddef>
 #include <cstdint>
 #include <cstring>
 #include <exception>
@@ -138,7 +139,9 @@ class BasicWorker {
     if (has_batches_) {
       return reject("a worker with a batch_size requires consume_batches");
     }
-    return finish(run([&](const Page &page) { return internal::call_handler(handler, page[0]); }));
+    return finish(run([&](const Page &page, std::size_t index) {
+      return internal::call_handler(handler, page[index]);
+    }));
   }
 
   /// Like `consume`, but calls `handler(const Page &)` with up to `batch_size` events, and its
@@ -149,7 +152,8 @@ class BasicWorker {
     if (!has_batches_) {
       return reject("consume_batches requires a batch_size; set one, or join with batch_worker");
     }
-    return finish(run([&](const Page &page) { return internal::call_handler(handler, page); }));
+    return finish(
+        run([&](const Page &page, std::size_t) { return internal::call_handler(handler, page); }));
   }
 
   /// Makes `consume` or `consume_batches` return after the current call of the handler. Any thread
@@ -181,6 +185,11 @@ class BasicWorker {
     return !control_->is_stopped;
   }
 
+  bool is_stopped() const {
+    const std::lock_guard guard(control_->mutex);
+    return control_->is_stopped;
+  }
+
   static auto reject(const char *detail) {
     return Failures::give(Result<void>(Error(ErrorCode::InvalidArgument, detail)));
   }
@@ -204,15 +213,35 @@ class BasicWorker {
       if (!page || !set_handling(true)) {
         break;
       }
-      const internal::Settlement settlement = handle(*page);
+      if (Result<void> handled = handle_page(*page, handle); !handled) {
+        return handled;
+      }
+    } while (set_handling(false));
+    return {};
+  }
+
+  /// Handles a batch, or a page's first event and those of its preview that the library delivers.
+  template <typename Handle>
+  Result<void> handle_page(const Page &page, Handle &handle) {
+    std::size_t index = 0;
+    do {
+      const internal::Settlement settlement = handle(page, index);
       KmbDetail *detail = nullptr;
-      const KmbError error = kmb_subscription_settle_with(
+      KmbError error = kmb_subscription_settle_with(
           events_.get(), static_cast<std::uint32_t>(settlement.outcome), settlement.error_type,
           std::strlen(settlement.error_type), &detail);
       if (error != KMB_OK) {
         return Error::take(error, detail);
       }
-    } while (set_handling(false));
+      // An event counts as running once the library returns its index, so a stop is checked first.
+      if (has_batches_ || is_stopped()) {
+        break;
+      }
+      error = kmb_subscription_next_in_page(events_.get(), &index, &detail);
+      if (error != KMB_OK) {
+        return Error::take(error, detail);
+      }
+    } while (index != 0);
     return {};
   }
 
