@@ -36,8 +36,10 @@ namespace Kimberlite.Client
             }
             handler = TypedHandler<Event>.Select(handler, chosen);
             await WorkAsync(
-                group, (page, token) => handler(page[0], token), chosen, cancellationToken)
-                .ConfigureAwait(false);
+                group,
+                (page, index, token) => handler(page[index], token),
+                chosen,
+                cancellationToken).ConfigureAwait(false);
         }
 
         /// <summary><see cref="ConsumeAsync"/> with up to <see cref="ConsumeOptions.BatchSize"/>
@@ -60,12 +62,14 @@ namespace Kimberlite.Client
             ConsumeOptions chosen = options?.Copy() ?? new ConsumeOptions();
             chosen.BatchSize = chosen.BatchSize == 0 ? Abi.DefaultBatchSize : chosen.BatchSize;
             handler = TypedHandler<IReadOnlyList<Event>>.Select(handler, chosen);
-            await WorkAsync(group, handler, chosen, cancellationToken).ConfigureAwait(false);
+            await WorkAsync(
+                group, (page, _, token) => handler(page, token), chosen, cancellationToken)
+                .ConfigureAwait(false);
         }
 
         private async Task WorkAsync(
             string group,
-            Func<Page, CancellationToken, Task> handler,
+            Func<Page, int, CancellationToken, Task> handler,
             ConsumeOptions chosen,
             CancellationToken cancellationToken)
         {

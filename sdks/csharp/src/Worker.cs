@@ -13,12 +13,13 @@ namespace Kimberlite.Client
         /// library reports a timeout only if the handler fails after the deadline.</summary>
         private static readonly TimeSpan TimerTolerance = TimeSpan.FromMilliseconds(20);
 
-        private readonly Func<Page, CancellationToken, Task> handler;
+        /// <summary>Handles the page's event at an index or, for a batch, the page.</summary>
+        private readonly Func<Page, int, CancellationToken, Task> handler;
         private readonly ConsumeOptions options;
 
         internal Worker(
             SubscriptionBuffer buffer,
-            Func<Page, CancellationToken, Task> handler,
+            Func<Page, int, CancellationToken, Task> handler,
             ConsumeOptions options)
             : base(buffer) => (this.handler, this.options) = (handler, options);
 
@@ -29,18 +30,7 @@ namespace Kimberlite.Client
                 while (await NextPageAsync(Timeout.InfiniteTimeSpan, stop).ConfigureAwait(false)
                     is Page page)
                 {
-                    (uint Outcome, string? ErrorType) result = (Abi.HandlerHandled, null);
-                    try
-                    {
-                        using CancellationTokenSource? deadline = StartDeadline(stop);
-                        await DispatchAsync(page, deadline?.Token ?? stop).ConfigureAwait(false);
-                    }
-                    catch (Exception e) when (e is not OutOfMemoryException)
-                    {
-                        stop.ThrowIfCancellationRequested();
-                        result = Report(e, page[0]);
-                    }
-                    Settle(result.Outcome, result.ErrorType);
+                    await HandlePageAsync(page, stop).ConfigureAwait(false);
                 }
             }
             catch (OperationCanceledException) when (stop.IsCancellationRequested)
@@ -71,6 +61,47 @@ namespace Kimberlite.Client
                 ? ErrorTypeOf(cause)
                 : failure.GetType().Name;
 
+        /// <summary>Handles a batch, or a page's first event and those of its preview that the
+        /// library delivers.</summary>
+        private async Task HandlePageAsync(Page page, CancellationToken stop)
+        {
+            int index = 0;
+            do
+            {
+                (uint Outcome, string? ErrorType) result = (Abi.HandlerHandled, null);
+                try
+                {
+                    using CancellationTokenSource? deadline = StartDeadline(stop);
+                    await DispatchAsync(page, index, deadline?.Token ?? stop).ConfigureAwait(false);
+                }
+                catch (Exception e) when (e is not OutOfMemoryException)
+                {
+                    stop.ThrowIfCancellationRequested();
+                    result = Report(e, page[index]);
+                }
+                Settle(result.Outcome, result.ErrorType);
+                // An event counts as running once the library returns its index.
+                stop.ThrowIfCancellationRequested();
+                index = NextInPage();
+            }
+            while (index != 0);
+        }
+
+        /// <summary>Returns the index of the last page's next event to handle, or 0 if the page
+        /// must be discarded. It is always 0 for a batch.</summary>
+        private unsafe int NextInPage()
+        {
+            if (Buffer.Connection.Closed)
+            {
+                return 0;
+            }
+            UIntPtr index = UIntPtr.Zero;
+            KmbDetail* detail = null;
+            uint error = Native.kmb_subscription_next_in_page(Buffer.Value, &index, &detail);
+            Failure.Check(error, detail);
+            return (int)index.ToUInt32();
+        }
+
         /// <summary>Each call has its own source, so its deadline cannot cancel the next.</summary>
         private CancellationTokenSource? StartDeadline(CancellationToken stop)
         {
@@ -83,19 +114,19 @@ namespace Kimberlite.Client
             return deadline;
         }
 
-        private Task DispatchAsync(Page page, CancellationToken token) =>
-            options.OnRemoval != null && page[0].Type == SystemEventType.Removal
-                ? options.OnRemoval(Notices.ParseRemovalNotice(page[0].Text), token)
-                : handler(page, token);
+        private Task DispatchAsync(Page page, int index, CancellationToken token) =>
+            options.OnRemoval != null && page[index].Type == SystemEventType.Removal
+                ? options.OnRemoval(Notices.ParseRemovalNotice(page[index].Text), token)
+                : handler(page, index, token);
 
         /// <summary>Reports a failure, and returns how to settle it.</summary>
-        private (uint Outcome, string ErrorType) Report(Exception failure, Event first)
+        private (uint Outcome, string ErrorType) Report(Exception failure, Event failed)
         {
             if (options.OnError != null)
             {
                 try
                 {
-                    options.OnError(failure, first);
+                    options.OnError(failure, failed);
                 }
                 catch (Exception signal) when (IsSignal(signal))
                 {
@@ -107,7 +138,7 @@ namespace Kimberlite.Client
                 // The exception's message could contain personal data.
                 Console.Error.WriteLine(
                     $"kimberlite: a handler failed with {ErrorTypeOf(failure)} at offset "
-                    + $"{first.Offset} of stream {first.StreamId}; set OnError for details");
+                    + $"{failed.Offset} of stream {failed.StreamId}; set OnError for details");
             }
             return (OutcomeOf(failure), ErrorTypeOf(failure));
         }

@@ -53,6 +53,48 @@ namespace Kimberlite.Client.Tests
             Check.Equal(1, await NextAsync(client));
         }
 
+        /// <summary>In a backlog, pages have previews. A failure and a stop apply to the delivered
+        /// event, and each event is handled once, in order per subject.</summary>
+        [Test]
+        public async Task HandlesPreviews()
+        {
+            (KimberliteClient opened, StreamId stream) = await ClientTests.OpenAsync();
+            await using KimberliteClient client = opened;
+            long[] offsets = Enumerable.Range(0, 300).Select(offset => (long)offset).ToArray();
+            NewEvent[] events =
+                offsets.Select(offset => new NewEvent("x", subject: $"p/{offset % 7}")).ToArray();
+            await client.AppendAsync(stream, events);
+            var handled = new List<long>();
+            var failed = new List<long>();
+            var options = new ConsumeOptions
+            {
+                Backoff = TimeSpan.FromMilliseconds(1),
+                OnError = (_, one) => failed.Add(one.Offset),
+            };
+            foreach (int limit in new[] { 200, 300 })
+            {
+                using var stop = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+                Task Handle(Event one, CancellationToken token)
+                {
+                    if (one.Offset == 150 && failed.Count == 0)
+                    {
+                        throw new FormatException();
+                    }
+                    handled.Add(one.Offset);
+                    if (handled.Count == limit)
+                    {
+                        stop.Cancel();
+                    }
+                    return Task.CompletedTask;
+                }
+                await client.ConsumeAsync("g", Handle, options, stop.Token);
+                Check.Equal(limit, handled.Count);
+            }
+            // The sort is stable, so it keeps the order within each subject.
+            Check.Same(offsets.OrderBy(at => at % 7), handled.OrderBy(at => at % 7));
+            Check.Same(new[] { 150L }, failed);
+        }
+
         /// <summary>An idle worker ends with its token, and fails with its client.</summary>
         [Test]
         public async Task EndsWhileIdle()
