@@ -31,6 +31,23 @@ pub extern "system" fn Java_com_kimberlite_Native_subscriptionSettle(
 }
 
 #[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_subscriptionNextInPage(
+    _: *mut JNIEnv,
+    _: jclass,
+    worker: jlong,
+) -> jlong {
+    call_library(|result, detail| {
+        let mut index = 0_usize;
+        // SAFETY: worker is a handle, and the outputs are valid.
+        let error = unsafe {
+            kmb_subscription_next_in_page(worker as *mut KmbSubscription, &raw mut index, detail)
+        };
+        *result = index as u64;
+        error
+    })
+}
+
+#[unsafe(no_mangle)]
 pub extern "system" fn Java_com_kimberlite_Native_subscriptionLeave(
     _: *mut JNIEnv,
     _: jclass,

@@ -269,7 +269,7 @@ public final class Event {
                     "this event comes from a read, which may end inside a transaction; subscribe"
                             + " or follow instead");
         }
-        if (index + 1 == timestamps.limit()) {
+        if (page.isDeliveredSingly || index + 1 == timestamps.limit()) {
             return true;
         }
         return hasOrigin()

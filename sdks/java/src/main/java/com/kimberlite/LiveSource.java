@@ -217,6 +217,15 @@ final class LiveSource {
     }
 
     /**
+     * Returns the index of the next event to handle in a worker's last page, or 0 if the page must
+     * be discarded. It is always 0 for a batch.
+     */
+    int nextInPage() {
+        connection.checkOpen();
+        return (int) Failure.check(Native.subscriptionNextInPage(handle.value()));
+    }
+
+    /**
      * Takes the event that {@code hasNext} announced, if another thread has closed the subscription
      * since then. A for loop could not end normally otherwise.
      */

@@ -281,6 +281,9 @@ final class Native {
     /** The outcome is a {@code KMB_HANDLER_*} value. The error type is null for a success. */
     static native long subscriptionSettle(long worker, int outcome, byte[] errorType);
 
+    /** Returns the index of the event that is delivered from the worker's last page, or 0. */
+    static native long subscriptionNextInPage(long worker);
+
     static native long subscriptionLeave(long worker, long queue, long tag);
 
     static native long subscriptionPlace(long subscription, long[] numbers);

@@ -151,6 +151,11 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
         values.deliveredTimestamps = timestamps;
     }
 
+    /** Records that a worker delivers each event alone, and perhaps none of those after it. */
+    void markDeliveredSingly() {
+        values.isDeliveredSingly = true;
+    }
+
     @Override
     public Event get(int index) {
         Objects.checkIndex(index, size());

@@ -12,6 +12,9 @@ final class PageValues {
     /** The timestamps of a subscription's page, which has whole transactions; otherwise null. */
     LongBuffer deliveredTimestamps;
 
+    /** Whether the page has a worker's preview, so each event is a delivery of its own. */
+    boolean isDeliveredSingly;
+
     /** The concatenated data of the events. */
     final ByteBuffer data;
 

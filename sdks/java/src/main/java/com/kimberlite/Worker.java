@@ -8,11 +8,15 @@ import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.function.Consumer;
-import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /** Runs a handler as a member of a worker group. The library decides what it receives, and when. */
 final class Worker implements AutoCloseable {
+    /** Passes an event or, for a batch, its whole page to the application's handler. */
+    private interface Dispatcher {
+        void dispatch(Page page, Event event) throws Exception;
+    }
+
     /** Limits the search for a signal, because causes can form a cycle. */
     private static final int MAX_CAUSES = 100;
 
@@ -38,8 +42,8 @@ final class Worker implements AutoCloseable {
             throw new InvalidArgumentException("withBatchSize requires consumeBatches");
         }
         var selected = TypedHandler.select(options.filter, handler);
-        Handler<Page> first = page -> selected.handler().handle(page.get(0));
-        join(operations, group, first, options.withFilter(selected.filter()));
+        Dispatcher single = (page, event) -> selected.handler().handle(event);
+        join(operations, group, single, options.withFilter(selected.filter()));
     }
 
     static void consumeBatches(
@@ -51,17 +55,14 @@ final class Worker implements AutoCloseable {
         long size = options.batchSize() == 0 ? Abi.DEFAULT_BATCH_SIZE : options.batchSize();
         var selected = TypedHandler.select(options.filter, handler);
         ConsumeOptions sized = options.withBatchSize(size).withFilter(selected.filter());
-        join(operations, group, selected.handler(), sized);
+        join(operations, group, (page, first) -> selected.handler().handle(page), sized);
     }
 
     private static void join(
-            Operations operations,
-            String group,
-            Handler<? super Page> handler,
-            ConsumeOptions options) {
+            Operations operations, String group, Dispatcher dispatcher, ConsumeOptions options) {
         try (Worker worker =
                 Waiting.run(operations.namedReader(group, options.subscription, Worker::new))) {
-            worker.run(handler, options);
+            worker.run(dispatcher, options);
         } catch (CallCancelledException e) {
             rethrowUnlessStopped(e);
         }
@@ -93,7 +94,7 @@ final class Worker implements AutoCloseable {
         }
     }
 
-    private void run(Handler<? super Page> handler, ConsumeOptions options) {
+    private void run(Dispatcher dispatcher, ConsumeOptions options) {
         LiveSource.Receiver receiver = source.receiver();
         long timeoutMs = options.handlerTimeoutMs();
         try (HandlerThread timed = timeoutMs == 0 ? null : new HandlerThread(timeoutMs)) {
@@ -103,17 +104,8 @@ final class Worker implements AutoCloseable {
                 if (page == null || options.isStopped()) {
                     continue;
                 }
-                Supplier<Exception> call = () -> attempt(page, handler, options);
-                isHandling = true;
-                Exception failure = timed == null ? call.get() : timed.run(call);
-                isHandling = false;
-                if (failure == null) {
-                    Failure.check(
-                            Native.subscriptionSettle(source.handle(), Abi.HANDLER_HANDLED, null));
-                } else if (stopped() || options.isStopped()) {
+                if (!handlePage(page, dispatcher, timed, options)) {
                     return;
-                } else {
-                    fail(failure, page.get(0), options);
                 }
             }
         } catch (CallCancelledException e) {
@@ -122,16 +114,50 @@ final class Worker implements AutoCloseable {
         }
     }
 
-    /** Passes a page to its handler, and returns the failure or null. */
+    /**
+     * Handles a batch, or a page's first event and those of its preview that the library delivers.
+     * Returns whether the worker continues.
+     */
+    private boolean handlePage(
+            Page page, Dispatcher dispatcher, HandlerThread timed, ConsumeOptions options) {
+        if (options.batchSize() == 0) {
+            page.markDeliveredSingly();
+        }
+        int index = 0;
+        do {
+            Event event = page.get(index);
+            isHandling = true;
+            Exception failure =
+                    timed == null
+                            ? attempt(page, event, dispatcher, options)
+                            : timed.run(() -> attempt(page, event, dispatcher, options));
+            isHandling = false;
+            if (failure == null) {
+                Failure.check(
+                        Native.subscriptionSettle(source.handle(), Abi.HANDLER_HANDLED, null));
+            } else if (stopped() || options.isStopped()) {
+                return false;
+            } else {
+                fail(failure, event, options);
+            }
+            // An event counts as running once the library returns its index.
+            if (options.isStopped() || stopped()) {
+                return false;
+            }
+            index = source.nextInPage();
+        } while (index != 0);
+        return true;
+    }
+
+    /** Passes an event or batch to its handler, and returns the failure or null. */
     private static Exception attempt(
-            Page page, Handler<? super Page> handler, ConsumeOptions options) {
-        Event first = page.get(0);
+            Page page, Event event, Dispatcher dispatcher, ConsumeOptions options) {
         try {
             if (options.onRemoval != null
-                    && first.type().orElse("").equals(SystemEventType.REMOVAL)) {
-                options.onRemoval.handle(Notices.parseRemovalNotice(Text.of(first.data())));
+                    && event.type().orElse("").equals(SystemEventType.REMOVAL)) {
+                options.onRemoval.handle(Notices.parseRemovalNotice(Text.of(event.data())));
             } else {
-                handler.handle(page);
+                dispatcher.dispatch(page, event);
             }
             return null;
         } catch (Exception e) {

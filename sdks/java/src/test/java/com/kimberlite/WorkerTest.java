@@ -12,6 +12,7 @@ import org.junit.jupiter.api.Test;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CancellationException;
@@ -73,6 +74,51 @@ class WorkerTest {
         assertEquals(List.of(0L), next(event -> Thread.sleep(Long.MAX_VALUE)));
         assertEquals(List.of(0L), next(event -> {}));
         assertEquals(List.of(1L), next(event -> {}));
+    }
+
+    /**
+     * In a backlog, pages have previews. A failure, a stop and an interrupt apply to the delivered
+     * event, and each event is handled once, in order per subject.
+     */
+    @Test
+    void handlesPreviews() {
+        List<NewEvent> events = new ArrayList<>();
+        List<Long> expected = new ArrayList<>();
+        for (long offset = 0; offset < 300; offset++) {
+            events.add(NewEvent.of("{}").withType("visit").withSubject("patient/" + offset % 7));
+            expected.add(offset);
+        }
+        StreamId visits = client.createStream("visits", DataClass.NON_PHI);
+        client.append(visits, events, AppendOptions.DEFAULT);
+        List<Long> handled = new ArrayList<>();
+        List<Long> failed = new ArrayList<>();
+        ConsumeOptions options =
+                QUICK.withFilter(EventFilter.ALL.withTypes("visit"))
+                        .withOnError((error, event) -> failed.add(event.offset()));
+        Handler<Event> handler =
+                event -> {
+                    assertTrue(event.endsTransaction());
+                    if (event.offset() == 150 && failed.isEmpty()) {
+                        throw new IOException();
+                    }
+                    handled.add(event.offset());
+                    if (handled.size() == 200) {
+                        Thread.currentThread().interrupt();
+                    }
+                };
+        client.consume("g", options, handler);
+        assertTrue(Thread.interrupted());
+        assertEquals(200, handled.size());
+        for (int limit : List.of(250, 300)) {
+            client.consume("g", options.withStop(() -> handled.size() >= limit), handler);
+            assertEquals(limit, handled.size());
+        }
+        // The sort is stable, so it keeps the order within each subject.
+        Comparator<Long> bySubject = Comparator.comparing(offset -> offset % 7);
+        expected.sort(bySubject);
+        handled.sort(bySubject);
+        assertEquals(expected, handled);
+        assertEquals(List.of(150L), failed);
     }
 
     /** An idle worker ends normally with an interrupt, and fails when its client closes. */
