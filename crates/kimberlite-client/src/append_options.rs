@@ -207,13 +207,18 @@ fn column(events: &EventBatch, attribute: Attribute) -> Vec<&[u8]> {
     events.attributes().column(attribute).into_iter().flatten().collect()
 }
 
+/// The id of the event at `index` in an append with a request id.
+pub(crate) fn event_id_of(request_id: &str, index: u32) -> String {
+    format!("{request_id}/{index}")
+}
+
 /// Gives the events ids that consist of a request id and their index.
 fn with_ids(events: &EventBatch, request_id: &str) -> Result<EventBatch, Error> {
     let [types, subjects, own, times, metadata] = Attribute::ALL.map(|one| column(events, one));
     if own.iter().any(|id| !id.is_empty()) {
         return Err(Error::invalid("request_id is set, but an event has its own id"));
     }
-    let ids = Vec::from_iter((0..events.count()).map(|index| format!("{request_id}/{index}")));
+    let ids = Vec::from_iter((0..events.count()).map(|index| event_id_of(request_id, index)));
     let ids = Vec::from_iter(ids.iter().map(String::as_bytes));
     EventBatch::from_slices(
         &Vec::from_iter(events.iter()),

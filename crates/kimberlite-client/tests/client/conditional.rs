@@ -3,11 +3,11 @@
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
     AppendOptions, Appended, DataClass, Error, ErrorCode, EventBatch, NewEvent, Stop, StreamId,
-    SubjectCondition, block_on,
+    StreamRef, SubjectCondition, block_on,
 };
 
 use crate::common::cluster::Cluster;
-use crate::common::{NO_DEADLINE, NONE, stream};
+use crate::common::{Backend, NO_DEADLINE, NONE, backends, stream};
 
 const SEATS: usize = 40;
 
@@ -65,5 +65,38 @@ fn members_report_repeats() {
         });
         assert_eq!((first.repeated, again.repeated), (Some(false), Some(true)));
         assert_eq!(first.appended, again.appended);
+    }
+}
+
+/// A request id stands for all events of its append, but own ids may be retried in parts.
+#[test]
+fn a_shorter_append_does_not_repeat_a_request() {
+    for Backend { name, client, .. } in &backends() {
+        let id = stream(client, "s");
+        let client = client.to_async();
+        let append = |stream: &StreamRef, events: Vec<NewEvent>, options: &AppendOptions| {
+            let events = EventBatch::from_events(events).unwrap();
+            block_on(client.append_result(&Stop::default(), stream, events, options, &NO_DEADLINE))
+        };
+        // The last event equals the one with which the client looks for a further id.
+        let first = |count: usize| {
+            Vec::from_iter(["a", "b", ""].into_iter().take(count).map(NewEvent::new))
+        };
+        let request = AppendOptions::default().request_id("r").expected_offset(0u64);
+        let original = append(&StreamRef::Id(id), first(3), &request).unwrap();
+        for stream in [StreamRef::Id(id), "s".into()] {
+            for count in [1, 2] {
+                let error = append(&stream, first(count), &request).unwrap_err();
+                let expected = (ErrorCode::EventIdConflict, Some(id.0));
+                assert_eq!((error.code, error.stream_id()), expected, "{name}: {count}");
+            }
+            let retry = append(&stream, first(3), &request).unwrap();
+            assert_eq!((retry.appended, retry.repeated), (original.appended, Some(true)), "{name}");
+        }
+        let own = vec![NewEvent::new("a").event_id("r/0")];
+        let part = append(&StreamRef::Id(id), own, &AppendOptions::default().idempotent()).unwrap();
+        assert_eq!(part.repeated, Some(true), "{name}");
+        let next = append(&StreamRef::Id(id), first(1), &AppendOptions::default()).unwrap();
+        assert_eq!(next.appended.first_offset, 3, "{name}");
     }
 }
