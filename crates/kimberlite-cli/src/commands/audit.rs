@@ -12,8 +12,9 @@ use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure};
 use crate::output::confirm::ask;
 use crate::output::{Output, escape, note};
+use crate::reports::inventory::Inventory;
 use crate::reports::unmatched::{is_known_caller, unmatched_subjects};
-use crate::reports::{INVENTORY_SQL, SUBJECTS_SQL, bind_subjects, distinct};
+use crate::reports::{SUBJECTS_SQL, bind_subjects, distinct};
 use crate::rows::{RowFormat, integer};
 use crate::signals::Signals;
 use crate::statements::{QueryStyle, inspect_statement_rows};
@@ -136,7 +137,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
             Some(path) => Output::create(path)?,
         };
         if !args.accept_unmatched {
-            confirm_subjects(&client, &subjects).await?;
+            confirm_subjects(&client, &subjects, At::Now, UNMATCHED_QUESTION).await?;
         }
         let totals = report_rows(&client, &sql, &style, &mut out).await?;
         // Most reports have an access, which saves the search for the caller.
@@ -152,7 +153,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         out.finish()?;
         warn_of_gaps(&totals);
         if args.caller().is_none() {
-            warn_of_unaudited(&client, &subjects).await;
+            warn_of_omissions(&client, &subjects).await;
         }
         Ok(())
     };
@@ -160,30 +161,50 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
 
-/// Asks before a report states that nobody accessed a subject which the database does not know.
-async fn confirm_subjects(client: &Client, subjects: &[&str]) -> CliResult<()> {
-    let unmatched = unmatched_subjects(client, subjects, At::Now).await?;
+/// Asks before a report states that a subject has neither events nor accesses, because a misspelled
+/// subject has the same result.
+pub(super) async fn confirm_subjects(
+    client: &Client,
+    subjects: &[&str],
+    at: At,
+    question: &str,
+) -> CliResult<()> {
+    let unmatched = unmatched_subjects(client, subjects, at).await?;
     if unmatched.is_empty() {
         return Ok(());
     }
-    for subject in unmatched {
+    let inventory = Inventory::of(client, &unmatched).await?;
+    let spellings = inventory.other_spellings(&unmatched);
+    for subject in &unmatched {
         note(&format!("the subject {subject:?} has no event and no access"));
+        for (other, _) in spellings.iter().filter(|(_, resembled)| resembled == subject) {
+            note(&format!("  did you mean {other:?}?"));
+        }
     }
-    ask(UNMATCHED_QUESTION, "--accept-unmatched").await
+    ask(question, "--accept-unmatched").await
 }
 
-/// Warns of each subject that has no events, or has some whose reads are not audited.
-pub(super) async fn warn_of_unaudited(client: &Client, subjects: &[&str]) {
-    let (sql, params) = bind_subjects(INVENTORY_SQL, subjects);
-    let found: Vec<(String, bool, String)> = match client.query_as(&sql, params).await {
-        Ok(rows) => rows,
+/// Warns of each subject that has no events, has some whose reads are not audited, or has some
+/// under another spelling.
+pub(super) async fn warn_of_omissions(client: &Client, subjects: &[&str]) {
+    let inventory = match Inventory::of(client, subjects).await {
+        Ok(inventory) => inventory,
         Err(error) => {
             let why = escape::text(&error.detail);
             return note(&format!("warning: cannot check whether the subjects have events: {why}"));
         }
     };
+    if !inventory.has_spellings {
+        note("warning: the server is too old to search for other spellings of the subjects");
+    }
+    for (other, subject) in inventory.other_spellings(subjects) {
+        note(&format!(
+            "warning: the subject {other:?} has events and is not included, although it differs \
+             from {subject:?} only in case or spaces; for the same person, add it with --subject"
+        ));
+    }
     for subject in subjects {
-        match found.iter().find(|row| row.0 == *subject) {
+        match inventory.rows.iter().find(|row| row.0 == *subject) {
             Some((_, true, streams)) if streams.is_empty() => {}
             Some((_, true, streams)) => note(&format!(
                 "warning: the subject {subject:?} also has events in streams that are not PHI, \

@@ -1,6 +1,6 @@
 //! The command `kimberlite subject-request`: collects what a person may ask for about their data.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
@@ -11,13 +11,11 @@ use kimberlite_log::os;
 use serde_json::{Value, json};
 
 use super::attestations::{MANIFEST_FILE, PROOF_FILE, attest, hash_file};
-use super::audit::{report_rows, warn_of_gaps, warn_of_unaudited};
+use super::audit::{confirm_subjects, report_rows, warn_of_gaps, warn_of_omissions};
 use super::streams::hex;
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
-use crate::output::confirm::ask;
-use crate::output::{Output, already_exists, note, private_files};
-use crate::reports::unmatched::unmatched_subjects;
+use crate::output::{Output, already_exists, private_files};
 use crate::reports::{ACCESSES_SQL, EVENTS_SQL, bind_subjects, distinct};
 use crate::rows::RowFormat;
 use crate::signals::Signals;
@@ -26,9 +24,7 @@ use crate::statements::QueryStyle;
 const EVENTS_FILE: &str = "events.json";
 const ACCESSES_FILE: &str = "accesses.csv";
 
-/// Each part is a lookup in the index, so only the subjects that it finds count as accessed.
-const SIMILAR_SQL: &str = "SELECT subject FROM _events WHERE subject = ?1 COLLATE NOCASE \
-                           UNION SELECT subject FROM _events WHERE subject = ?1 COLLATE RTRIM";
+const UNMATCHED_QUESTION: &str = "Answer the request, although a subject matches nothing?";
 
 /// Exports a person's events and access report, with a signed manifest
 ///
@@ -89,7 +85,7 @@ async fn write_files(args: &Args, client: &Client, directory: &Path) -> CliResul
     let position = client.query("SELECT 1", ()).await?.position();
     let at = At::Position(position);
     if !args.accept_unmatched {
-        confirm_unmatched(client, &subjects, at).await?;
+        confirm_subjects(client, &subjects, at, UNMATCHED_QUESTION).await?;
     }
 
     let (sql, params) = bind_subjects(ACCESSES_SQL, &subjects);
@@ -124,7 +120,7 @@ async fn write_files(args: &Args, client: &Client, directory: &Path) -> CliResul
         file.text(&proof)?;
         file.finish()?;
     }
-    warn_of_unaudited(client, &subjects).await;
+    warn_of_omissions(client, &subjects).await;
     warn_of_gaps(&report);
     let (events, accesses) = (counts.values().sum::<u64>(), report.accesses);
     Ok(format!("events: {events}, accesses: {accesses}; as of position {position}"))
@@ -145,35 +141,6 @@ async fn check_permissions(client: &Client, is_unsigned: bool) -> CliResult<()> 
         let failure = Failure::from(error);
         if lacks_key { failure.hint("add a signing key, or pass --unsigned") } else { failure }
     })
-}
-
-/// Asks before it is stated that a subject has neither events nor accesses, because a misspelled
-/// subject has the same result.
-async fn confirm_unmatched(client: &Client, subjects: &[&str], at: At) -> CliResult<()> {
-    let unmatched = unmatched_subjects(client, subjects, at).await?;
-    if unmatched.is_empty() {
-        return Ok(());
-    }
-    for subject in unmatched {
-        note(&format!("the subject {subject:?} has no event and no access"));
-        for other in similar_subjects(client, subject).await? {
-            note(&format!("  did you mean {other:?}?"));
-        }
-    }
-    let question = "Answer the request, although a subject matches nothing?";
-    ask(question, "--accept-unmatched").await
-}
-
-/// The stored subjects that differ from one in ASCII case or in spaces.
-async fn similar_subjects(client: &Client, subject: &str) -> CliResult<BTreeSet<String>> {
-    let spellings =
-        BTreeSet::from([subject.trim().into(), subject.replace(char::is_whitespace, "")]);
-    let mut similar = BTreeSet::new();
-    for spelling in spellings {
-        let found: Vec<(String,)> = client.query_as(SIMILAR_SQL, (spelling,)).await?;
-        similar.extend(found.into_iter().map(|row| row.0));
-    }
-    Ok(similar)
 }
 
 /// Writes a JSON array, and returns the number of events of each subject.

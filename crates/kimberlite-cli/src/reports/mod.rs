@@ -1,6 +1,7 @@
 //! The statements behind the privacy reports. The console bundles the same files, so that both
 //! produce the same reports.
 
+pub(crate) mod inventory;
 pub(crate) mod unmatched;
 
 use std::collections::HashSet;

@@ -108,6 +108,23 @@ fn an_unmatched_subject_needs_a_confirmation() {
     assert!(exists(home.path("out/manifest.tlog-proof")));
 }
 
+/// Both reports name the other spellings of a subject that has events, but omit their events.
+#[test]
+fn other_spellings_are_named() {
+    let home = clinic();
+    for subject in ["P7", " p 7"] {
+        home.ok(&["append", "labs", "secret", "--subject", subject]);
+    }
+    for line in ["audit --subject p7", "subject-request --reference r -o out --subject p7"] {
+        let ran = home.run(&words(line));
+        failed(&ran, 0, &["\"P7\" has events and is not included", "\" p 7\" has events"]);
+        assert_eq!(ran.err.lines().count(), 2, "{ran:?}");
+    }
+    assert!(!text(&home, "out/events.json").contains("secret"));
+    // Nothing is left to name once the report includes every spelling.
+    home.ok(&["audit", "--subject", "p7", "--subject", "P7", "--subject", " p 7"]);
+}
+
 /// An erased subject needs no confirmation if an access named it. A mere gap in the report is none.
 #[test]
 fn an_access_alone_needs_no_confirmation() {

@@ -222,3 +222,18 @@ fn the_inventory_lists_stored_subjects() {
     let expected = ["bob labs stored 1 PHI", "bob mail stored 1 NonPHI", "bob visits stored 1 PHI"];
     assert_eq!(run(&client(&engine, "eve", 1, Role::Auditor), sql, &[]), expected);
 }
+
+/// An auditor finds every spelling of a subject, and that is no access to their events.
+#[test]
+fn the_inventory_lists_similar_spellings() {
+    let engine = clinic(small());
+    let subjects = [" a nn", "anne", "ÖRS", "örs"];
+    add(&engine, "notes", subjects.map(|subject| NewEvent::new("{}").subject(subject)).into());
+    let eve = client(&engine, "eve", 1, Role::Auditor);
+    let sql = "SELECT DISTINCT similar_to, subject FROM _access \
+               WHERE similar_to IN (?, ?, ?) ORDER BY subject";
+    let expected = ["Ann  a nn", "Ann ANN", "Ann ann", "ö rs ÖRS", "ö rs örs"];
+    assert_eq!(run(&eve, sql, &["Ann", "ö rs", "nobody"]), expected);
+    let accesses = "SELECT count(*) FROM _access WHERE subject IN ('ann', 'ANN', 'örs')";
+    assert_eq!(run(&eve, accesses, &[]), ["0"]);
+}

@@ -21,6 +21,7 @@ mod removed;
 mod row;
 mod scan;
 mod sources;
+mod spellings;
 mod subject_events;
 mod table;
 mod trail_index;

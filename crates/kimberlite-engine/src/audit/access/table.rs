@@ -26,6 +26,7 @@ use super::removed::RemovedStreams;
 use super::row::AccessRow;
 use super::scan::{AccessScan, ReportSources};
 use super::sources::StreamSource;
+use super::spellings::Spellings;
 use super::subject_events::SubjectEvents;
 use super::trail_index::{TrailIndex, hash};
 use crate::audit::records::MAX_WINDOW_MS;
@@ -39,7 +40,7 @@ const SCHEMA: &CStr = c"CREATE TABLE x(id INTEGER, timestamp INTEGER, subject TE
     kimberlite$until_ns INTEGER HIDDEN, kimberlite$inventory INTEGER HIDDEN, \
     kimberlite$data_class TEXT HIDDEN, kimberlite$merged INTEGER HIDDEN, \
     kimberlite$records INTEGER HIDDEN, kimberlite$first_ns INTEGER HIDDEN, \
-    kimberlite$writes INTEGER HIDDEN)";
+    kimberlite$writes INTEGER HIDDEN, kimberlite$similar_to TEXT HIDDEN)";
 const COLUMN_ID: c_int = 0;
 const COLUMN_TIMESTAMP: c_int = 1;
 const COLUMN_SUBJECT: c_int = 2;
@@ -53,6 +54,7 @@ const COLUMN_MERGED: c_int = 21;
 const COLUMN_RECORDS: c_int = 22;
 const COLUMN_FIRST_NS: c_int = 23;
 const COLUMN_WRITES: c_int = 24;
+const COLUMN_SIMILAR_TO: c_int = 25;
 
 /// The columns that merging leaves as they are, a bit for each: `subject`, `seen`, `stream` and
 /// `data_class`.
@@ -66,6 +68,8 @@ const MERGED_COLUMNS: u64 = 1 << COLUMN_ID
 /// Set in a plan whose statement uses no column that a merged row lacks.
 const MAY_MERGE: c_int = 1 << 30;
 
+/// The columns that name the subjects of a scan. The first one with an operand counts.
+const SUBJECT_COLUMNS: [c_int; 2] = [COLUMN_SIMILAR_TO, COLUMN_SUBJECT];
 /// In the order of [`CallerFilter::values`].
 const CALLER_COLUMNS: [c_int; 3] = [COLUMN_PRINCIPAL, COLUMN_ACTING_FOR, COLUMN_FINGERPRINT];
 const TIME_COLUMNS: [c_int; 3] = [COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS, COLUMN_UNTIL_NS];
@@ -132,15 +136,15 @@ impl VirtualTable for AccessTable {
                             !request.is_list(index)
                         }
                         Some(Comparison::Equal) => {
-                            (column == COLUMN_SUBJECT || CALLER_COLUMNS.contains(&column))
+                            (SUBJECT_COLUMNS.contains(&column) || CALLER_COLUMNS.contains(&column))
                                 && request.is_binary(index)
                         }
                         _ => false,
                     }
             })
         };
-        let found = Vec::from_iter((0..=COLUMN_WRITES).filter_map(|it| Some((it, find(it)?))));
-        let has_subject = found.iter().any(|(column, _)| *column == COLUMN_SUBJECT);
+        let found = Vec::from_iter((0..=COLUMN_SIMILAR_TO).filter_map(|it| Some((it, find(it)?))));
+        let has_subject = found.iter().any(|(column, _)| SUBJECT_COLUMNS.contains(column));
         for (column, index) in found {
             let is_used = !(has_subject && CALLER_COLUMNS.contains(&column));
             if is_used && request.observe(index, plan.count_ones().cast_signed()) {
@@ -148,7 +152,8 @@ impl VirtualTable for AccessTable {
             }
         }
         let is_by = |column: &c_int| operand_of(plan, *column).is_some();
-        if !is_by(&COLUMN_SUBJECT) && !CALLER_COLUMNS.iter().any(is_by) {
+        let is_by_subject = SUBJECT_COLUMNS.iter().any(is_by);
+        if !is_by_subject && !CALLER_COLUMNS.iter().any(is_by) {
             // SQLite chooses this plan only if no join order supplies a subject or a caller.
             return request.respond(plan, 1 << 40, 1e60, false);
         }
@@ -165,7 +170,7 @@ impl VirtualTable for AccessTable {
             request.consume_order();
         }
         // Rows that mark a gap differ between the two, so the choice must not depend on sizes.
-        let cost = if is_by(&COLUMN_SUBJECT) { 1e9 } else { 1e20 };
+        let cost = if is_by_subject { 1e9 } else { 1e20 };
         request.respond(plan | if may_merge { MAY_MERGE } else { 0 }, 100, cost, false);
     }
 
@@ -176,6 +181,7 @@ impl VirtualTable for AccessTable {
             streams: self.streams,
             sources: None,
             is_merged: false,
+            similar_to: None,
             has_scanned: false,
             index: None,
             scan: None,
@@ -190,6 +196,7 @@ pub(crate) struct AccessCursor {
     sources: Option<(BlockReader, Arc<ReportSources>)>,
     /// Whether the scan has the condition `merged = 1`.
     is_merged: bool,
+    similar_to: Option<Spellings>,
     has_scanned: bool,
     /// Built for the second scan, which indicates a join.
     index: Option<TrailIndex>,
@@ -226,15 +233,20 @@ impl TableCursor for AccessCursor {
             }
         };
         let ReportSources { audited, removed, findings } = &**sources;
-        let (subjects, caller) = wanted(plan, operands)?;
+        self.similar_to = strings(plan, operands, COLUMN_SIMILAR_TO)?.map(Spellings::new);
         let is_set = |column| bound(plan, operands, column) == Some(1);
-        let (is_inventory, is_writes) = (is_set(COLUMN_INVENTORY), is_set(COLUMN_WRITES));
+        let is_inventory = is_set(COLUMN_INVENTORY) || self.similar_to.is_some();
+        let is_writes = is_set(COLUMN_WRITES);
         let period = bound(plan, operands, COLUMN_UNTIL_NS).unwrap_or(0)
             ..=bound(plan, operands, COLUMN_FIRST_NS).unwrap_or(u64::MAX);
         self.is_merged = is_set(COLUMN_MERGED);
         let stream_ids = if is_inventory { &audited.listed_ids } else { &audited.stream_ids };
-        let events =
-            SubjectEvents::find(subjects, (&*audited.directory, stream_ids), state, &check)?;
+        let streams = (&*audited.directory, &stream_ids[..]);
+        let (subjects, caller) = match &self.similar_to {
+            Some(spellings) => (spellings.find_stored(streams, state, &check)?, None),
+            None => wanted(plan, operands)?,
+        };
+        let events = SubjectEvents::find(subjects, streams, state, &check)?;
         let table = trail.table();
         let since_ns = since_ns(plan, operands, audited.window_ms);
         let mut ids = table.first_id_at_or_after(since_ns)?..table.count();
@@ -298,6 +310,11 @@ impl TableCursor for AccessCursor {
         let current = self.scan.as_ref().and_then(|scan| Some((scan, scan.rows.last()?)));
         let value = match current {
             _ if column == COLUMN_MERGED => Value::Integer(self.is_merged.into()),
+            Some((_, row)) if column == COLUMN_SIMILAR_TO => {
+                let both = self.similar_to.as_ref().zip(row.subject.as_deref());
+                let given = both.and_then(|(spellings, stored)| spellings.given(stored));
+                given.map_or(Value::Null, |given| Value::Text(given.as_bytes()))
+            }
             Some((scan, row)) => value_of(scan, row, column),
             None => Value::Null,
         };
@@ -358,25 +375,32 @@ fn value_of<'a>(scan: &'a AccessScan, row: &'a AccessRow, column: c_int) -> Valu
     }
 }
 
+/// The strings with which a plan compares a column.
+fn strings(
+    plan: c_int,
+    operands: &Operands<'_>,
+    column: c_int,
+) -> Result<Option<Vec<String>>, Error> {
+    let Some(number) = operand_of(plan, column) else { return Ok(None) };
+    let texts = operands.texts(number).ok_or_else(|| {
+        let detail = "a subject or caller in _access is compared with a value that is not a valid \
+                      one, or with more than 10000 values; pass strings, and use a join for a \
+                      longer list";
+        Error::new(ErrorCode::QueryExecution, detail)
+    })?;
+    Ok(Some(Vec::from_iter(texts.into_iter().filter_map(|text| String::from_utf8(text).ok()))))
+}
+
 /// The subjects that a scan is about, or else its caller.
 fn wanted(
     plan: c_int,
     operands: &Operands<'_>,
 ) -> Result<(Vec<String>, Option<CallerFilter>), Error> {
-    let strings = |column: c_int| -> Result<Option<Vec<String>>, Error> {
-        let Some(number) = operand_of(plan, column) else { return Ok(None) };
-        let texts = operands.texts(number).ok_or_else(|| {
-            let detail = "a subject or caller in _access is compared with a value that is not a \
-                          valid one, or with more than 10000 values; pass strings, and use a join \
-                          for a longer list";
-            Error::new(ErrorCode::QueryExecution, detail)
-        })?;
-        Ok(Some(Vec::from_iter(texts.into_iter().filter_map(|text| String::from_utf8(text).ok()))))
-    };
-    if let Some(subjects) = strings(COLUMN_SUBJECT)? {
+    if let Some(subjects) = strings(plan, operands, COLUMN_SUBJECT)? {
         return Ok((subjects, None));
     }
-    let [principals, persons, fingerprints] = CALLER_COLUMNS.map(strings);
+    let [principals, persons, fingerprints] =
+        CALLER_COLUMNS.map(|column| strings(plan, operands, column));
     let values = [principals?, persons?, fingerprints?];
     if values.iter().all(Option::is_none) {
         let detail = "the table _access needs exact subjects or a caller; add WHERE subject = ?, \
@@ -392,7 +416,8 @@ fn wanted(
 fn note_subjects(state: &QueryState, plan: c_int, operands: &Operands<'_>) -> bool {
     let Some(footprint) = state.footprint() else { return false };
     let key = ScanKey::by_offset(ACCESS_TABLE.into(), Vec::new());
-    match operand_of(plan, COLUMN_SUBJECT).and_then(|number| operands.texts(number)) {
+    let operand = SUBJECT_COLUMNS.into_iter().find_map(|column| operand_of(plan, column));
+    match operand.and_then(|number| operands.texts(number)) {
         Some(all) => {
             footprint.add_subjects(&ScanKey { searched: Some((0, u64::MAX)), ..key }, &all)
         }

@@ -69,7 +69,7 @@ mod tests {
         let set = |names: &[&'static str]| BTreeSet::from_iter(names.iter().copied());
         assert_eq!(set(STREAM_COLUMNS), columns_of::<StreamTable>());
         // Drivers select every listed column, and these belong to optional forms of the report.
-        let unlisted = set(&["merged", "records", "first_ns", "writes"]);
+        let unlisted = set(&["merged", "records", "first_ns", "writes", "similar_to"]);
         let schemas = [
             ("_access", &columns_of::<AccessTable>() - &unlisted),
             ("_append_rules", columns_of::<RetentionTable<AppendRule>>()),

@@ -173,7 +173,9 @@ impl Catalog for Compiler<'_> {
             (_, "subject" | "type") if is_crowded => Index::None,
             (ALL_EVENTS | ACCESS_TABLE, "subject") | (ALL_EVENTS, "position") => Index::Selective,
             (STREAM_LIST, "id" | "name") => Index::Selective,
-            (ACCESS_TABLE, "principal" | "fingerprint" | "acting_for") => Index::Selective,
+            (ACCESS_TABLE, "principal" | "fingerprint" | "acting_for" | "similar_to") => {
+                Index::Selective
+            }
             (ALL_EVENTS, "stream" | "id" | "type" | "timestamp" | "timestamp_ns") => Index::Coarse,
             _ if self.stream(table).is_none() => Index::None,
             (_, "id" | "rowid" | "oid" | "_rowid_") => Index::Unique,
