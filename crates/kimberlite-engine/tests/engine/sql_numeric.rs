@@ -75,6 +75,42 @@ fn math_functions_return_known_values() {
     }
 }
 
+/// Integers that a real cannot hold keep their digits. Other results keep SQLite's types.
+#[test]
+fn long_integers_are_not_rounded() {
+    let long = 9_007_199_254_740_993;
+    for x in ["9007199254740993", "'9007199254740993'"] {
+        for call in ["abs(x)", "ceil(x)", "floor(x)", "trunc(x)", "round(x)", "round(x, 2)"] {
+            assert_eq!(over(x, call), Ok(Value::Int64(long)), "{call} of {x}");
+        }
+        assert_eq!(over(x, "mod(x, 9007199254740995)"), Ok(Value::Int64(long)), "{x}");
+        for (call, expected) in [
+            ("mod(x, 10)", 3.0),
+            ("mod(-x, 10)", -3.0),
+            ("mod(x, 1e1)", 3.0),
+            ("x % 1e1", 3.0),
+            ("mod(x, 2.5)", 0.5),
+            ("mod(9007199254740994, x)", 1.0),
+        ] {
+            assert_eq!(over(x, call), Ok(Value::Float64(expected)), "{call} of {x}");
+        }
+    }
+    for (call, expected) in [
+        ("mod(7, 2) / 2", 0.5),
+        ("round(7) / 2", 3.5),
+        ("abs(trim('-7')) / 2", 3.5),
+        ("round(2.5)", 3.0),
+        ("round(-0.125, 2)", -0.13),
+        ("round(1e300, 2)", 1e300),
+    ] {
+        assert_eq!(over("0", call), Ok(Value::Float64(expected)), "{call}");
+    }
+    for (x, call) in [("'18446744073709551617'", "mod(x, 10)"), ("-9223372036854775808", "abs(x)")]
+    {
+        assert_eq!(over(x, call).unwrap_err().code, ErrorCode::QueryExecution, "{call}");
+    }
+}
+
 /// Domain errors give NULL, and arguments that are not numbers fail.
 #[test]
 fn undefined_results_are_null() {

@@ -9,7 +9,7 @@ use crate::interface::{Comparison, Index, SortType};
 pub(crate) const TRIED: &str = "kimberlite_tried";
 
 /// The functions that fail for some values.
-const FALLIBLE: [&str; 20] = [
+const FALLIBLE: [&str; 21] = [
     "kimberlite_boolean",
     "kimberlite_certain",
     "kimberlite_convert",
@@ -27,6 +27,7 @@ const FALLIBLE: [&str; 20] = [
     "kimberlite_time",
     "kimberlite_to_decimal",
     "kimberlite_unmistaken",
+    "mod",
     "parse_duration",
     "parse_time",
     "unbase64",

@@ -1,9 +1,13 @@
-//! SQLite's math functions, which the bundled library is compiled without.
+//! SQLite's math functions, which the bundled library is compiled without, and those of its core
+//! functions that would round an integer.
 //!
 //! The front end checks that their arguments are numbers. The result is NULL outside a function's
 //! domain, because SQLite stores NaN as NULL.
 
 use std::f64::consts::PI;
+use std::ffi::{CStr, c_int};
+
+use rusqlite::ffi;
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use super::number::Number;
@@ -17,7 +21,13 @@ unsafe extern "C" {
     safe fn atanh(x: f64) -> f64;
 }
 
+/// A real of greater magnitude has no fraction.
+const MAX_FRACTIONAL: f64 = (1_u64 << 52) as f64;
+/// SQLite's limit for the second argument of `round`.
+const MAX_PLACES: i64 = 30;
+
 pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
+    function(c"abs", 1, absolute),
     function(c"acos", 1, |call| unary(call, f64::acos)),
     function(c"acosh", 1, |call| unary(call, |x| acosh(x))),
     function(c"asin", 1, |call| unary(call, f64::asin)),
@@ -38,11 +48,13 @@ pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
     function(c"log", 2, |call| binary(call, |base, x| positive(x).ln() / positive(base.ln()))),
     function(c"log10", 1, |call| unary(call, |x| positive(x).log10())),
     function(c"log2", 1, |call| unary(call, |x| positive(x).log2())),
-    function(c"mod", 2, |call| binary(call, |x, y| x % y)),
+    function(c"mod", 2, modulo),
     function(c"pi", 0, |call| call.return_real(PI)),
     function(c"pow", 2, |call| binary(call, f64::powf)),
     function(c"power", 2, |call| binary(call, f64::powf)),
     function(c"radians", 1, |call| unary(call, f64::to_radians)),
+    function(c"round", 1, round),
+    function(c"round", 2, round),
     // SQLite's own function does not read bytes.
     function(c"sign", 1, |call| match Number::from_argument(call, 0).map(Number::to_real) {
         Some(x) => FunctionResult::Integer(i64::from(x > 0.0) - i64::from(x < 0.0)),
@@ -85,8 +97,99 @@ fn remainder(call: &FunctionCall<'_>) -> FunctionResult {
         (Some(Number::Real(x)), Some(_)) if x.abs() >= i64::MAX as f64 => {
             FunctionResult::refused(TOO_LARGE)
         }
+        (Some(Number::Integer(x)), Some(Number::Real(y))) if !fits_real(x) && y.is_normal() => {
+            call.return_real(long_remainder(x, y))
+        }
         _ => binary(call, |x, y| x % y),
     }
+}
+
+/// Whether a real can hold an integer exactly.
+fn fits_real(x: i64) -> bool {
+    x as f64 as i128 == i128::from(x)
+}
+
+/// Computes `x % y` without rounding `x` first. `y` is finite and not 0.
+fn long_remainder(x: i64, y: f64) -> f64 {
+    // Doubling both operands until `y` is an integer doubles the remainder as often.
+    let mut scaled = y;
+    let mut doublings = 0;
+    while scaled.fract() != 0.0 {
+        scaled *= 2.0;
+        doublings += 1;
+    }
+    let divisor = scaled as i128;
+    let rest = (0..doublings).fold(i128::from(x) % divisor, |rest, _| rest * 2 % divisor);
+    (0..doublings).fold(rest as f64, |rest, _| rest / 2.0)
+}
+
+/// `mod`, which has the value of `%`. As in SQLite, that is a real, unless it would be rounded.
+fn modulo(call: &FunctionCall<'_>) -> FunctionResult {
+    match remainder(call) {
+        // A real remainder of 0 has the sign of the dividend.
+        FunctionResult::Integer(rest) if fits_real(rest) => {
+            call.return_real((rest as f64).copysign(call.real(0)))
+        }
+        result => result,
+    }
+}
+
+/// The first argument, if it is or spells an integer that a real would round.
+fn long_integer(call: &FunctionCall<'_>) -> Option<i64> {
+    match Number::from_argument(call, 0) {
+        Some(Number::Integer(x)) if !fits_real(x) => Some(x),
+        _ => None,
+    }
+}
+
+/// SQLite's `abs`, except that the digits of a long integer in a string are kept.
+fn absolute(call: &FunctionCall<'_>) -> FunctionResult {
+    let integer = match call.kind(0) {
+        ffi::SQLITE_NULL => return FunctionResult::Null,
+        ffi::SQLITE_INTEGER => Some(call.integer(0)),
+        _ => long_integer(call),
+    };
+    match integer.map(i64::checked_abs) {
+        Some(Some(magnitude)) => FunctionResult::Integer(magnitude),
+        Some(None) => {
+            // This is SQLite's own error, which stops the statement at once.
+            // SAFETY: the context is that of this call, and the message is a C string.
+            unsafe { ffi::sqlite3_result_error(call.context, c"integer overflow".as_ptr(), -1) };
+            FunctionResult::Set
+        }
+        None => {
+            let x = call.real(0);
+            call.return_real(if x < 0.0 { -x } else { x })
+        }
+    }
+}
+
+/// SQLite's `round`, except that an integer which a real cannot hold stays an integer.
+fn round(call: &FunctionCall<'_>) -> FunctionResult {
+    if (0..call.values.len()).any(|at| call.kind(at) == ffi::SQLITE_NULL) {
+        return FunctionResult::Null;
+    }
+    if let Some(x) = long_integer(call) {
+        return FunctionResult::Integer(x);
+    }
+    let x = call.real(0);
+    if x.abs() > MAX_FRACTIONAL {
+        return call.return_real(x);
+    }
+    let places = if call.values.len() > 1 { call.integer(1).clamp(0, MAX_PLACES) } else { 0 };
+    // Rust's formatting would round a half to even, so the digits come from SQLite's.
+    // SAFETY: the format takes an int and a double. The result is null, or a C string that is not
+    // used after it is freed.
+    let parsed: Option<f64> = unsafe {
+        let digits = ffi::sqlite3_mprintf(c"%#!.*f".as_ptr(), places as c_int, x);
+        if digits.is_null() {
+            return FunctionResult::NoMemory;
+        }
+        let parsed = CStr::from_ptr(digits).to_str().ok().and_then(|text| text.parse().ok());
+        ffi::sqlite3_free(digits.cast());
+        parsed
+    };
+    parsed.map_or(FunctionResult::Null, |rounded| call.return_real(rounded))
 }
 
 /// Integers keep their type and all their digits.
