@@ -165,6 +165,25 @@ fn expiry_is_a_gap_without_a_summary() {
     assert_eq!(state(&site, snapshot(part("gone"), gone)), "expired");
 }
 
+/// Erasing a subject's last retained event by offset erases the subject, whether or not that event
+/// is a summary. The erasure is a gap only while another event remains.
+#[test]
+fn erasing_the_last_event_erases_the_subject() {
+    let site = Site::new(1);
+    let stream = site.stream("s");
+    emit(&site, "closed", "1");
+    emit(&site, "continued", "1");
+    expire_before(&site, || {
+        emit(&site, "closed", "S");
+        emit(&site, "continued", "S2");
+        command([without_summaries("plain")]).run(&site, &["1"]).unwrap();
+    });
+    let states = || ["closed", "continued", "plain"].map(|it| state(&site, part(it)));
+    assert_eq!(states(), ["S", "S2", "1"]);
+    site.erase(at_offsets(stream, &[2, 3, 5])).unwrap();
+    assert_eq!(states(), ["", "erased", ""]);
+}
+
 /// After an expiry without marks, as release 0.1.1 makes them, the numbers decide for the subjects
 /// that existed then. A damaged block causes such an expiry.
 #[test]
