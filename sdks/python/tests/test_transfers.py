@@ -399,6 +399,32 @@ def test_an_export_resumes_after_removals(tmp_path: Path) -> None:
                 client.export_events(stream, tmp_path / "foreign", resume=True)
 
 
+def test_an_export_skips_expired_events(tmp_path: Path) -> None:
+    """Gaps at the start and in the middle are neither written nor counted, also on resuming."""
+    with Client.connect(["memory:?allow_removal=true"], tenant_id=1) as client:
+        stream = other(client, "s")
+        path = tmp_path / "s"
+        for subject in ("gone", "held", "gone", "gone", "held"):
+            client.append(stream, [NewEvent(b"x", subject=subject)])
+        client.place_hold("case-1", subject="held")
+        client.set_policy(stream=stream, expire_after=timedelta(milliseconds=1))
+        remaining = 3
+        while remaining:
+            remaining -= client.expire().expired
+        with pytest.raises(RemovedError):
+            client.export_events(stream, path)
+        part = client.export_events(stream, path, to_offset=3, skip_expired=True)
+        assert (part.first_offset, part.events, part.new_events) == (1, 1, 1)
+        for new_events in (1, 0):
+            done = client.export_events(stream, path, resume=True, skip_expired=True)
+            assert (done.first_offset, done.events, done.new_events) == (1, 2, new_events)
+        assert [json.loads(line)["offset"] for line in path.read_bytes().splitlines()] == [1, 4]
+        # A file may begin late only if the events before it have expired.
+        client.export_events(stream, tmp_path / "late", from_offset=4)
+        with pytest.raises(OffsetMismatchError):
+            client.export_events(stream, tmp_path / "late", resume=True, skip_expired=True)
+
+
 def test_a_file_with_erased_events_is_not_resumed(tmp_path: Path) -> None:
     """Tombstones, and erasures outside the file, are no obstacle."""
     with Client.connect(["memory:?allow_removal=true"], tenant_id=1) as client:

@@ -32,6 +32,7 @@ READ_DEFAULTS: Final[Options] = (
     0,
 )
 BACKWARDS_INDEX: Final = 0
+SKIP_EXPIRED_INDEX: Final = 2
 
 
 def pack_append(options: Options, keep: list[bytes]) -> tuple[int, ...]:

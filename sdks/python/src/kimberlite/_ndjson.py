@@ -44,9 +44,10 @@ def _export_lines() -> Callable[..., int]:
     return cast("Callable[..., int]", function)
 
 
-def event_count(page: Owned) -> int:
-    """Returns the number of events in a KmbPage."""
-    return int(PAGE.unpack(string_at(page, PAGE.size))[0])
+def offsets_of(page: Owned) -> range:
+    """Returns the offsets of the events in a KmbPage that was read without a filter."""
+    count, first, *_ = PAGE.unpack(string_at(page, PAGE.size))
+    return range(first, first + count)
 
 
 def lines_of(page: Owned, count: int) -> Iterator[bytes]:
@@ -89,6 +90,12 @@ def first_offset(file: BinaryIO, name: str) -> int:
     if found is None:
         raise InvalidArgumentError(f"{name}: the first line was not written by an export")
     return int(found[1])
+
+
+def line_count(file: BinaryIO) -> int:
+    """Returns the number of complete lines in a file."""
+    file.seek(0)
+    return sum(chunk.count(b"\n") for chunk in iter(lambda: file.read(_STEP_BYTES), b""))
 
 
 def first_erased(file: BinaryIO, erased: list[range]) -> int | None:
@@ -140,11 +147,12 @@ def commit_ns(line: bytes) -> int | None:
 
 __all__ = [
     "commit_ns",
-    "event_count",
     "first_erased",
     "first_offset",
     "is_tombstone",
     "last_line",
+    "line_count",
     "lines_of",
     "offset_of",
+    "offsets_of",
 ]

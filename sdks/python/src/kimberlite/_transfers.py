@@ -33,19 +33,21 @@ from kimberlite._generated import (
     RemovedError,
     SystemEventType,
 )
+from kimberlite._generated_options import READ_DEFAULTS, SKIP_EXPIRED_INDEX
 from kimberlite._import_lines import read_lines
 from kimberlite._imports import ImportState, events_of, import_batch
 from kimberlite._memory import Owned
 from kimberlite._native import u64
 from kimberlite._ndjson import (
     commit_ns,
-    event_count,
     first_erased,
     first_offset,
     is_tombstone,
     last_line,
+    line_count,
     lines_of,
     offset_of,
+    offsets_of,
 )
 from kimberlite._progress import Progress, ProgressChoice, Reporter
 from kimberlite._steps import RunStep
@@ -96,9 +98,11 @@ class TransferStream:
         """Returns information about the stream."""
         return await self.step(reads.stream_info(self.client, self.stream_id, self.timeout_ms))
 
-    def reader(self, offset: int, page_events: int) -> reads.Reader:
+    def reader(self, offset: int, page_events: int, skip_expired: bool = False) -> reads.Reader:
         """Opens a reader at an offset, which the caller has to close."""
-        selection = reads.Selection(self.stream_id, offset)
+        options = list(READ_DEFAULTS)
+        options[SKIP_EXPIRED_INDEX] = skip_expired
+        selection = reads.Selection(self.stream_id, offset, options=tuple(options))
         return reads.Reader(self.client, selection, page_events, 0, self.timeout_ms)
 
     async def erased(self) -> list[range]:
@@ -450,6 +454,10 @@ class _Sink:
         """Returns the offset in the first line."""
         return first_offset(self._file, self.name)
 
+    def line_count(self) -> int:
+        """Returns the number of complete lines, and leaves the position at the file's end."""
+        return line_count(self._file)
+
     def first_erased(self, erased: list[range]) -> int | None:
         """Returns the first of these offsets whose event is in the file."""
         return first_erased(self._file, erased)
@@ -506,6 +514,7 @@ async def export_events(
     wanted_end: int | None,
     resume: bool,
     keep_erased: bool,
+    skip_expired: bool,
     page_events: int,
     progress: ProgressChoice,
 ) -> Transferred:
@@ -513,6 +522,7 @@ async def export_events(
     u64(first, "from_offset")
     if not isinstance(keep_erased, bool):
         raise TypeError(f"keep_erased must be a bool, not {type(keep_erased).__name__}")
+    operations.flag(skip_expired, "skip_expired", 1)
     if wanted_end is not None and u64(wanted_end, "to_offset") < first:
         raise InvalidArgumentError(
             f"to_offset is {wanted_end}, which is before from_offset, {first}"
@@ -529,18 +539,27 @@ async def export_events(
     sink = _Sink(target, resume)
     reader: reads.Reader | None = None
     try:
-        start = offset = await _continued(stream, sink, first, end, keep_erased)
-        reader = stream.reader(offset, page_events)
+        held = await _continued(stream, sink, first, end, keep_erased, skip_expired)
+        # Skipped events leave gaps, so only the file shows how many it has.
+        earlier = await stream.step(sink.line_count) if held and skip_expired else len(held)
+        file_start = held.start if held else None
+        offset = held.stop
+        added = 0
+        reader = stream.reader(offset, page_events, skip_expired)
         while offset < end:
             page = await stream.step(reader.next_undecoded())
             if page is None:
                 break
-            count = min(event_count(page), end - offset)
-            await stream.step(partial(sink.write, page, count))
-            offset += count
+            offsets = offsets_of(page)
+            offset = min(offsets.stop, end)
+            if offsets.start < offset:
+                await stream.step(partial(sink.write, page, offset - offsets.start))
+                added += offset - offsets.start
+                file_start = offsets.start if file_start is None else file_start
             reporter.report(Progress(offset - first, end - first, sink.bytes, None))
         await stream.step(sink.finish)
-        return Transferred(Offset(first), offset - first, offset - start)
+        file_start = first if file_start is None else file_start
+        return Transferred(Offset(file_start), earlier + added, added)
     finally:
         reporter.close()
         if reader is not None:
@@ -562,18 +581,27 @@ async def _is_exported(stream: TransferStream, offset: int, line: bytes) -> bool
     return stored == line or (is_tombstone(stored) and commit_ns(stored) == commit_ns(line))
 
 
+async def _have_expired(stream: TransferStream, offsets: range) -> bool:
+    """Returns whether all events at some offsets have expired."""
+    with closing(stream.reader(offsets.start, 1, skip_expired=True)) as reader:
+        page = await stream.step(reader.next_undecoded())
+    return page is None or offsets_of(page).start >= offsets.stop
+
+
 async def _continued(
-    stream: TransferStream, sink: _Sink, first: int, end: int, keep_erased: bool
-) -> int:
-    """Returns the offset at which to continue, after checking the file's last event."""
+    stream: TransferStream, sink: _Sink, first: int, end: int, keep_erased: bool, skip_expired: bool
+) -> range:
+    """Checks the file's ends, and returns the offsets from its first event through its last."""
+    held = range(first, first)
     if not sink.resumed:
-        return first
+        return held
     length, line = await stream.step(sink.last)
-    offset = first
     if line:
         last = offset_of(line, sink.name)
         begins = await stream.step(sink.first)
-        if begins != first:
+        may_begin_late = skip_expired and first < begins <= last
+        is_late = may_begin_late and await _have_expired(stream, range(first, begins))
+        if begins != first and not is_late:
             raise OffsetMismatchError(
                 f"{sink.name} begins at offset {begins}, but the requested range begins at {first}",
                 value=end,
@@ -590,11 +618,11 @@ async def _continued(
                 f"{sink.name}: the event at offset {found} has since been erased; delete the file"
                 " and export again, or continue it with keep_erased=True"
             )
-        offset = last + 1
+        held = range(begins, last + 1)
     await stream.step(sink.restrict)
     await stream.step(partial(sink.cut, length))
     sink.bytes = length
-    return offset
+    return held
 
 
 __all__ = [

@@ -577,6 +577,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         to_offset: int | None = None,
         resume: bool = False,
         keep_erased: bool = False,
+        skip_expired: bool = False,
         page_events: int = PAGE_EVENTS,
         progress: ProgressChoice = None,
         timeout_ms: int | None = None,
@@ -596,6 +597,9 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         If the file has events that were erased since, resuming raises RemovedError, unless
         ``keep_erased`` is true.
 
+        An expired event raises RemovedError, unless ``skip_expired`` is true. The file's offsets
+        then have gaps, so pass the option again to resume it.
+
         To export only a part, set ``from_offset`` and ``to_offset``; the event at ``to_offset`` is
         not included. ``progress`` and ``timeout_ms`` are as in ``import_events``.
         """
@@ -603,7 +607,15 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
 
         stream = transfers.TransferStream(self._queue.step, self._handle, stream_id, timeout_ms)
         work = transfers.export_events(
-            stream, target, from_offset, to_offset, resume, keep_erased, page_events, progress
+            stream,
+            target,
+            from_offset,
+            to_offset,
+            resume,
+            keep_erased,
+            skip_expired,
+            page_events,
+            progress,
         )
         return self._queue.finish(work)
 
