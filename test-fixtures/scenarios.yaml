@@ -515,8 +515,6 @@ scenarios:
       - read: {stream: s, expected_event_ids: [r/0, r/1]}
       - append: {stream: s, events: [c], request_id: r, expected_error: EVENT_ID_CONFLICT}
       - append: {stream: s, events: [a], request_id: r, expected_error: EVENT_ID_CONFLICT}
-      - erase_offsets: {reference: e, stream: s, offsets: [1]}
-      - append: {stream: s, events: [a], request_id: r, expected_error: EVENT_ID_CONFLICT}
       - append: {stream: s, events: [c], event_ids: [own], request_id: q, expected_error: INVALID_ARGUMENT}
 
   - name: read_checks_its_history

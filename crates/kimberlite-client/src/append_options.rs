@@ -167,6 +167,7 @@ impl AppendOptions {
         request: TransactRequest,
         is_transaction: bool,
     ) -> Result<Tagged<Request>, Error> {
+        let following_id = self.request_id.as_ref().map(|id| event_id_of(id, request.count));
         let request = AppendIfRequest {
             appends: request.appends,
             unchanged: request.unchanged,
@@ -179,6 +180,8 @@ impl AppendOptions {
         };
         request.check_conditions()?;
         let request = Tagged::from(self.keyed(Request::AppendIf(request))?);
+        let request =
+            request.with(tag::FOLLOWING_ID, following_id.unwrap_or_default().into_bytes());
         Ok(request.with(tag::HISTORY_POSITION, self.history_position))
     }
 
@@ -208,7 +211,7 @@ fn column(events: &EventBatch, attribute: Attribute) -> Vec<&[u8]> {
 }
 
 /// The id of the event at `index` in an append with a request id.
-pub(crate) fn event_id_of(request_id: &str, index: u32) -> String {
+fn event_id_of(request_id: &str, index: u32) -> String {
     format!("{request_id}/{index}")
 }
 

@@ -554,6 +554,8 @@ pub mod tag {
     pub const ALLOW_OTHER_SUBJECTS: Tag<bool> = Tag::new(65, false);
     /// No two subjects of the stream may have the same value of the field.
     pub const UNIQUE: Tag<bool> = Tag::new(73, true);
+    /// An idempotent append is no repeat if its stored events are followed, at their position, by an event with this id. A client that derives the ids from a request id sends the next one, so that a shorter request fails with EVENT_ID_CONFLICT.
+    pub const FOLLOWING_ID: Tag<Vec<u8>> = Tag::new(74, false);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -940,5 +942,11 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::UNIQUE.number,
         requests: &[Operation::SetIndex],
         is_valid: |bytes| is_valid(tag::UNIQUE, bytes),
+    },
+    TaggedField {
+        name: "following_id",
+        number: tag::FOLLOWING_ID.number,
+        requests: &[Operation::AppendIf],
+        is_valid: |bytes| is_valid(tag::FOLLOWING_ID, bytes),
     },
 ];

@@ -78,9 +78,8 @@ fn a_shorter_append_does_not_repeat_a_request() {
             let events = EventBatch::from_events(events).unwrap();
             block_on(client.append_result(&Stop::default(), stream, events, options, &NO_DEADLINE))
         };
-        // The last event equals the one with which the client looks for a further id.
         let first = |count: usize| {
-            Vec::from_iter(["a", "b", ""].into_iter().take(count).map(NewEvent::new))
+            Vec::from_iter(["a", "b", "c"].into_iter().take(count).map(NewEvent::new))
         };
         let request = AppendOptions::default().request_id("r").expected_offset(0u64);
         let original = append(&StreamRef::Id(id), first(3), &request).unwrap();

@@ -29,6 +29,8 @@ pub(super) struct PendingOutcome {
     pub(super) caller: Arc<Caller>,
     /// Each append's stream id and events; empty unless the write is idempotent.
     pub(super) batches: Vec<(u64, EventBatch)>,
+    /// The id of an event that a longer write with the same request id would have had next.
+    pub(super) following_id: Option<Vec<u8>>,
     pub(super) matched: Arc<Mutex<Matches>>,
 }
 
@@ -158,9 +160,16 @@ impl PendingOutcome {
             let end = stream.end_at(reads.loader.index(), position)?;
             // Appends may share a position, but a transaction has its own.
             let first = if *stream_id == matched.stream_id { first_matched } else { start };
-            let is_at_position = start <= first && first + u64::from(batch.count()) <= end;
+            let following = first + u64::from(batch.count());
+            let is_at_position = start <= first && following <= end;
             let writer = self.required_writer(&stream);
             if !is_at_position || !is_stored(reads, &stream, first, batch, writer)? {
+                return Ok(None);
+            }
+            if let Some(id) = &self.following_id
+                && following < end
+                && has_id(reads, &stream, following, id)?
+            {
                 return Ok(None);
             }
             first_offsets.push(first);
@@ -196,6 +205,21 @@ pub(crate) async fn audit_matches(
         ticket.add(offsets.start, offsets.end);
     }
     Ok(())
+}
+
+/// Whether the event at an offset has an id. A removed event has none.
+fn has_id(reads: &ReadPath, stream: &Stream, offset: u64, id: &[u8]) -> Result<bool, Error> {
+    if stream.has_expired(offset) {
+        return Ok(false);
+    }
+    let block = reads.loader.block_at(stream, offset)?;
+    let mut is_equal = false;
+    visit_blocks(reads, stream, &[block], |view: BlockView<'_>| {
+        let ids = column_values(view.attributes(), Attribute::EventId, view.header.count)?;
+        is_equal = ids[(offset - block.first_offset) as usize] == id;
+        Ok(())
+    })?;
+    Ok(is_equal)
 }
 
 /// Whether the stream has these data and attributes, starting at an offset.

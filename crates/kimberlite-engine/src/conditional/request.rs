@@ -76,8 +76,13 @@ pub(crate) fn append_if(
     let committed =
         lookups.submit(WriteOperation::AppendIf(write, guards), deadline.at(), may_block);
     let committed = with_first_offsets(reads.clone(), caller.clone(), plain, committed);
-    let pending =
-        PendingOutcome { lookups: lookups.clone(), caller: caller.clone(), batches, matched };
+    let pending = PendingOutcome {
+        lookups: lookups.clone(),
+        caller: caller.clone(),
+        batches,
+        following_id: tags.get(tag::FOLLOWING_ID),
+        matched,
+    };
     Ok(Box::pin(async move { pending.finish(committed.await, deadline).await }))
 }
 
