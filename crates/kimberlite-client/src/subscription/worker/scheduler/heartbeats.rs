@@ -44,9 +44,10 @@ impl Scheduler {
         request.outcomes = self.outcomes.clone();
         request.commits.clear();
         for owned in &self.partitions {
-            let advances = self.may_commit && owned.place > owned.committed;
+            let reached = owned.place(self.feed_place);
+            let advances = self.may_commit && reached > owned.committed;
             let (partition, epoch) = (owned.number, owned.epoch);
-            let place = if advances { owned.place } else { Place::default() };
+            let place = if advances { reached } else { Place::default() };
             let release = owned.phase == Phase::Released;
             if advances || release {
                 request.commits.push(PartitionLease { partition, epoch, place, release });
@@ -151,7 +152,9 @@ impl Scheduler {
         self.apply_state(state, &gained, &tags.report);
         let mut failures = std::mem::take(&mut self.failures);
         failures.retain(|event, failure| {
-            self.partitions.iter().any(|p| p.number == failure.partition && p.place <= *event)
+            self.partitions
+                .iter()
+                .any(|p| p.number == failure.partition && p.place(self.feed_place) <= *event)
                 || self.queues.is_replaying(*event)
         });
         self.failures = failures;
@@ -192,7 +195,7 @@ impl Scheduler {
                     failure.retries = failure.retries.saturating_add(1);
                     self.policy.backoff_ms(failure.retries - 1)
                 });
-                owned.place = owned.place.max(lease.place);
+                owned.own_place = owned.own_place.max(lease.place);
                 owned.phase = Phase::Waiting { until_ms: sent_ms + pause_ms };
             }
             self.partitions.push(owned);

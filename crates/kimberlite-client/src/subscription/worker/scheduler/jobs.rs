@@ -110,8 +110,9 @@ impl Scheduler {
         event: Place,
         now_ms: u64,
     ) -> Offer {
-        let is_next =
-            |owned: &&super::Partition| owned.phase == Phase::Active && owned.place <= event;
+        let is_next = |owned: &&super::Partition| {
+            owned.phase == Phase::Active && owned.place(self.feed_place) <= event
+        };
         let Some(epoch) = self.owned(partition).filter(is_next).map(|owned| owned.epoch) else {
             return Offer::Passed;
         };
@@ -163,7 +164,7 @@ impl Scheduler {
 
     /// Offers the feed's next notice.
     pub(crate) fn offer_notice(&mut self, event: Place) -> Offer {
-        let next = self.active().filter(|owned| owned.place <= event);
+        let next = self.active().filter(|owned| owned.place(self.feed_place) <= event);
         let items = next.map(|owned| Item { partition: owned.number, epoch: owned.epoch, event });
         match Vec::from_iter(items) {
             items if items.is_empty() => Offer::Passed,

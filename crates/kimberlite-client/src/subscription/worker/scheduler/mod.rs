@@ -46,8 +46,8 @@ struct Partition {
     number: u32,
     epoch: u64,
     phase: Phase,
-    /// All of its events before this place are handled, parked or waiting.
-    place: Place,
+    /// Its place, unless it is active and the feed has advanced further; see [`Partition::place`].
+    own_place: Place,
     committed: Place,
     must_release: bool,
 }
@@ -58,10 +58,22 @@ impl Partition {
             number: lease.partition,
             epoch: lease.epoch,
             phase: Phase::Waiting { until_ms: 0 },
-            place: lease.place,
+            own_place: lease.place,
             committed: lease.place,
             must_release: false,
         }
+    }
+
+    /// All of its events before this place are handled, parked or waiting.
+    fn place(&self, feed_place: Place) -> Place {
+        if self.phase == Phase::Active { self.own_place.max(feed_place) } else { self.own_place }
+    }
+
+    /// Takes it out of the feed, if it is in it.
+    fn deactivate(&mut self, phase: Phase, feed_place: Place) {
+        debug_assert_ne!(phase, Phase::Active);
+        self.own_place = self.place(feed_place);
+        self.phase = phase;
     }
 }
 
@@ -94,6 +106,9 @@ pub(super) struct Scheduler {
     has_notices: bool,
     /// In ascending order.
     partitions: Vec<Partition>,
+    /// All active partitions have reached this place. They share it, so that settling an event
+    /// takes the same time with any number of them.
+    feed_place: Place,
     pub(super) queues: SubjectQueues,
     failures: BTreeMap<Place, Failure>,
     job: Option<Job>,
@@ -159,13 +174,13 @@ impl Scheduler {
 
     fn set_phase(&mut self, number: u32, phase: Phase) {
         if let Ok(at) = self.partitions.binary_search_by_key(&number, |owned| owned.number) {
-            self.partitions[at].phase = phase;
+            self.partitions[at].deactivate(phase, self.feed_place);
         }
     }
 
     /// The place before which all events of the worker's partitions are handled.
     pub(super) fn place(&self) -> Place {
-        self.partitions.iter().map(|owned| owned.place).min().unwrap_or_default()
+        self.partitions.iter().map(|owned| owned.place(self.feed_place)).min().unwrap_or_default()
     }
 
     pub(super) fn state(&self, now_ms: u64) -> SubscriptionState {
@@ -236,13 +251,18 @@ impl Scheduler {
     pub(super) fn plan_feed(&mut self, now_ms: u64, has_page: bool) -> FeedPlan {
         if self.must_reopen(now_ms) {
             (self.turn_ends_ms, self.feed_partitions) = (u64::MAX, 0);
+            // The partitions that return have not reached the old feed's place.
+            let feed_place = std::mem::take(&mut self.feed_place);
             for at in 0..self.partitions.len() {
-                if self.due_ms(&self.partitions[at]) <= now_ms {
-                    self.partitions[at].phase = Phase::Active;
+                let is_due = self.due_ms(&self.partitions[at]) <= now_ms;
+                let owned = &mut self.partitions[at];
+                owned.own_place = owned.place(feed_place);
+                if is_due {
+                    owned.phase = Phase::Active;
                 }
             }
         }
-        let Some(from) = self.active().map(|owned| owned.place).min() else {
+        let Some(from) = self.active().map(|owned| owned.place(self.feed_place)).min() else {
             return FeedPlan::Close;
         };
         if self.feed_partitions > 0 && (has_page || self.active().count() == self.feed_partitions) {
@@ -255,9 +275,7 @@ impl Scheduler {
 
     /// Notes that the feed has nothing left to handle before a place.
     pub(super) fn advance(&mut self, place: Place) {
-        for owned in self.partitions.iter_mut().filter(|owned| owned.phase == Phase::Active) {
-            owned.place = owned.place.max(place);
-        }
+        self.feed_place = self.feed_place.max(place);
     }
 
     /// Notes that the feed has passed all events that existed when it opened.
@@ -295,7 +313,8 @@ impl Scheduler {
         for owned in self.partitions.iter_mut().filter(|owned| owned.must_release) {
             let is_busy = self.job.as_ref().is_some_and(|job| job.has(owned.number, owned.epoch));
             if owned.phase != Phase::Released && !is_busy {
-                (owned.phase, self.heartbeat_ms) = (Phase::Released, 0);
+                owned.deactivate(Phase::Released, self.feed_place);
+                self.heartbeat_ms = 0;
             }
         }
     }
