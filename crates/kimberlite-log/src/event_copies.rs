@@ -48,7 +48,8 @@ pub(crate) struct EventCopier<'a> {
 impl<'a> EventCopier<'a> {
     /// `None` if excerpts would not say who wrote the events, or the attributes are malformed.
     pub(crate) fn new(block: &'a BlockView<'a>) -> Option<EventCopier<'a>> {
-        let (attributes, mut values) = (block.attributes(), Vec::new());
+        let attributes = block.attributes();
+        let mut values = Vec::with_capacity(Attribute::ALL.len());
         for (attribute, mut column) in attributes.columns() {
             values.extend(column.by_ref().map(|value| (attribute, value)));
             column.is_complete().then_some(())?;
@@ -58,32 +59,41 @@ impl<'a> EventCopier<'a> {
 
     /// Appends the copy of the events at these indexes, unless it would be too long.
     pub(crate) fn copy(&self, indexes: impl Iterator<Item = usize>, out: &mut Vec<u8>) {
-        let (start, mut body) = (out.len(), Vec::with_capacity(MAX_BODY_BYTES));
+        let start = out.len();
         for index in indexes {
-            if self.write_body(index, &mut body).is_none() {
-                return out.truncate(start);
-            }
-            [index, body.len()].into_iter().for_each(|number| put_varint(number as u64, out));
-            out.append(&mut body);
-            if out.len() - start > MAX_COPY_BYTES {
+            if self.write_event(index, out).is_none() || out.len() - start > MAX_COPY_BYTES {
                 return out.truncate(start);
             }
         }
     }
 
-    fn write_body(&self, index: usize, body: &mut Vec<u8>) -> Option<()> {
-        let fits = |bytes: &[u8]| (bytes.len() <= MAX_BODY_BYTES).then_some(());
-        let data = self.block.event(index).filter(|data| fits(data).is_some())?;
-        body.extend((data.len() as u32).to_le_bytes());
-        body.extend_from_slice(data);
-        for (attribute, value) in self.values[index..].iter().step_by(self.block.header.count as _)
-        {
-            fits(value)?;
-            put_column(*attribute, value, body);
+    /// Appends an event's part of a copy. `None` if its body would be too long.
+    fn write_event(&self, index: usize, out: &mut Vec<u8>) -> Option<()> {
+        let data = self.block.event(index)?;
+        let columns = self.values[index..].iter().step_by(self.block.header.count as usize);
+        let column_bytes: usize = columns.clone().map(|(_, value)| column_len(value)).sum();
+        let body_len = size_of::<u32>() + data.len() + column_bytes + self.origin_field.len();
+        if body_len > MAX_BODY_BYTES {
+            return None;
         }
-        body.extend_from_slice(&self.origin_field);
-        fits(body)
+        put_varint(index as u64, out);
+        put_varint(body_len as u64, out);
+        let body_start = out.len();
+        out.extend((data.len() as u32).to_le_bytes());
+        out.extend_from_slice(data);
+        for (attribute, value) in columns {
+            put_column(*attribute, value, out);
+        }
+        out.extend_from_slice(&self.origin_field);
+        debug_assert_eq!(out.len() - body_start, body_len);
+        Some(())
     }
+}
+
+/// The number of bytes that [`put_column`] appends.
+fn column_len(value: &[u8]) -> usize {
+    let code_bytes = if 2 * value.len() < 0x80 { 1 } else { 2 };
+    if value.is_empty() { 0 } else { 1 + size_of::<u32>() + code_bytes + value.len() }
 }
 
 /// Appends a column of one value, whose code takes at most two bytes.

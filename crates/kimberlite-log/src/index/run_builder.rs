@@ -21,7 +21,7 @@ const MAX_COPIED_BYTES: usize = 128 << 20;
 const ALL_EVENTS: u32 = u32::MAX;
 
 /// A key of a block. It takes 16 bytes, because a segment can have millions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct BlockKey {
     major: u64,
     /// The period for [`KeyKind::StreamPeriod`], and the event's index for [`KeyKind::Field`]. For
@@ -29,6 +29,13 @@ struct BlockKey {
     detail: u32,
     /// An index into the builder's blocks.
     block: u32,
+}
+
+impl BlockKey {
+    /// Its fields as one number, which sorts without branches.
+    fn rank(&self) -> u128 {
+        u128::from(self.major) << 64 | u128::from(self.detail) << 32 | u128::from(self.block)
+    }
 }
 
 #[derive(Debug)]
@@ -149,7 +156,7 @@ impl RunBuilder {
         &'a mut self,
         mut take: impl FnMut(RunKey, &BlockLocation, &'a [u8]),
     ) {
-        self.keys.sort_unstable();
+        self.keys.sort_unstable_by_key(BlockKey::rank);
         self.keys.dedup();
         for same in self.keys.chunk_by_mut(|a, b| a.major == b.major) {
             let kind = RunKey { major: same[0].major, minor: 0 };

@@ -8,7 +8,7 @@
 //! Equal sums confirm all postings of a span. Different sums prove nothing, because a run keeps the
 //! keys of removed events until their compaction. Such a span is looked up.
 
-use std::hash::{BuildHasher, Hash, Hasher, RandomState};
+use std::hash::{BuildHasher, Hasher, RandomState};
 use std::ops::Range;
 
 use super::reader::RunReader;
@@ -98,8 +98,17 @@ impl Spans {
 
     /// The number of the span with an offset, and the offset after that span.
     fn find(&self, offset: u64) -> (usize, u64) {
-        let next = self.starts.partition_point(|start| *start <= offset);
-        (next - 1, self.starts.get(next).copied().unwrap_or(u64::MAX))
+        // No span after the first is shorter than `min_events`, which bounds the number. With one
+        // event per block, that bound is the number.
+        let second_start = self.starts.get(1).copied().unwrap_or(u64::MAX);
+        let most = offset.checked_sub(second_start).map_or(0, |after| after / self.min_events + 1);
+        let mut number = most.min(self.starts.len() as u64 - 1) as usize;
+        if self.starts[number] > offset {
+            number = self.starts[..number].partition_point(|start| *start <= offset) - 1;
+        }
+        let end = self.starts.get(number + 1).copied().unwrap_or(u64::MAX);
+        debug_assert!(self.starts[number] <= offset && (offset < end || end == u64::MAX));
+        (number, end)
     }
 
     /// Adds a posting that covers these offsets. A range is divided among its spans.
@@ -109,14 +118,18 @@ impl Spans {
         (key, posting, copy): Wanted<'_>,
         mut offsets: Range<u64>,
     ) {
-        sums.resize(self.starts.len(), SpanSum::default());
+        if sums.len() < self.starts.len() {
+            sums.resize(self.starts.len(), SpanSum::default());
+        }
         while !offsets.is_empty() {
             let (number, span_end) = self.find(offsets.start);
             let end = offsets.end.min(span_end);
             let mut hasher = self.secret.build_hasher();
-            match key.has_locations() {
-                true => (key, posting).hash(&mut hasher),
-                false => (key, posting.segment, offsets.start, end).hash(&mut hasher),
+            if key.has_locations() {
+                write_location(&mut hasher, key, &posting);
+            } else {
+                let segment = posting.segment.into();
+                write_words(&mut hasher, [key.major, key.minor, segment, offsets.start, end]);
             }
             let sum = &mut sums[number];
             sum.postings = sum.postings.wrapping_add(hasher.finish());
@@ -127,6 +140,19 @@ impl Spans {
             offsets.start = end;
         }
     }
+}
+
+/// Hashes numbers with one call, which takes half as long as a call for each.
+fn write_words<const N: usize>(hasher: &mut impl Hasher, words: [u64; N]) {
+    hasher.write(words.map(u64::to_le_bytes).as_flattened());
+}
+
+fn write_location(hasher: &mut impl Hasher, key: RunKey, location: &BlockLocation) {
+    let BlockLocation { first_offset, timestamp_ns, index, segment, start, body_len, count } =
+        *location;
+    let place = u64::from(segment) << 32 | u64::from(start);
+    let size = u64::from(body_len) << 32 | u64::from(count);
+    write_words(hasher, [key.major, key.minor, first_offset, timestamp_ns, index, place, size]);
 }
 
 /// Compares one stream's postings in one run with the batches of a verification.
