@@ -6,9 +6,22 @@ use super::parsed::TimePrecision::{self, Day, Fraction, Hour, Minute, Month, Sec
 use super::parsed::{NANOS_PER_SECOND, ParsedTime, TimeHints};
 
 const NANOS_PER_HOUR: i128 = 3_600 * NANOS_PER_SECOND;
-const MONTHS: &str =
-    "january february march april may june july august september october november december";
-const WEEKDAYS: &str = "monday tuesday wednesday thursday friday saturday sunday";
+const MONTHS: &[&str] = &[
+    "january",
+    "february",
+    "march",
+    "april",
+    "may",
+    "june",
+    "july",
+    "august",
+    "september",
+    "october",
+    "november",
+    "december",
+];
+const WEEKDAYS: &[&str] =
+    &["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
 impl ParsedTime {
     /// Reads a time in data, in any notation.
@@ -97,11 +110,12 @@ fn value_of(digits: &[u8]) -> Option<i64> {
 }
 
 /// The number, from 1, of the English name that a word spells or abbreviates.
-fn number_in(names: &str, word: &[u8]) -> Option<u32> {
-    word.get(2).filter(|letter| letter.is_ascii_alphabetic())?;
-    let matches =
-        |name: &[u8]| name.get(..word.len()).is_some_and(|s| s.eq_ignore_ascii_case(word));
-    Some(names.as_bytes().split(|byte| *byte == b' ').position(matches)? as u32 + 1)
+fn number_in(names: &[&str], word: &[u8]) -> Option<u32> {
+    // Most words are no names, and three letters already tell all names apart.
+    let first_letters = word.first_chunk::<3>()?.map(|letter| letter.to_ascii_lowercase());
+    let index = names.iter().position(|name| name.as_bytes().starts_with(&first_letters))?;
+    let spelled = names[index].as_bytes().get(..word.len())?;
+    spelled.eq_ignore_ascii_case(word).then_some(index as u32 + 1)
 }
 
 /// The part of a string that is not parsed yet.
