@@ -477,8 +477,9 @@ impl<'a> BlockView<'a> {
 
     /// Its erased events, if it has any. The content hash then describes the original body, and
     /// only the tenant's ledger can vouch for this one.
+    #[inline]
     pub fn erased(&self) -> Option<ErasedEvents<'a>> {
-        let (_, field) = self.attributes.fields().find(|(number, _)| *number == ERASED_FIELD)?;
+        let field = self.attributes.field(ERASED_FIELD)?;
         ErasedEvents::parse(field, self.header.first_offset, self.header.count)
     }
 

@@ -91,19 +91,27 @@ pub enum SectionError {
 pub struct AttributeSection<'a> {
     bytes: &'a [u8],
     count: u32,
+    /// The [bits](bit_of) of the fields that it may have, which spare the search for a missing one.
+    possible_fields: u32,
+}
+
+/// The fields of this version all have different bits.
+const fn bit_of(number: u8) -> u32 {
+    1 << (number % 32)
 }
 
 impl<'a> AttributeSection<'a> {
     /// Checks the fields of `count` events, but not what they contain.
     #[inline]
     pub fn parse(bytes: &'a [u8], count: u32) -> Result<AttributeSection<'a>, SectionError> {
-        let section = AttributeSection { bytes, count };
+        let mut section = AttributeSection { bytes, count, possible_fields: 0 };
         let (mut length, mut last) = (0, 0);
         for (number, field) in section.fields() {
             if std::mem::replace(&mut last, number) >= number {
                 return Err(SectionError::Malformed);
             }
             length += FIELD_HEADER_BYTES + field.len();
+            section.possible_fields |= bit_of(number);
         }
         match (length == bytes.len(), last >= constant::FIRST_REQUIRED_FIELD) {
             (false, _) => Err(SectionError::Malformed),
@@ -113,8 +121,9 @@ impl<'a> AttributeSection<'a> {
     }
 
     /// Takes bytes that were parsed before.
-    pub(crate) const fn parsed(bytes: &'a [u8], count: u32) -> AttributeSection<'a> {
-        AttributeSection { bytes, count }
+    #[doc(hidden)]
+    pub const fn parsed(bytes: &'a [u8], count: u32) -> AttributeSection<'a> {
+        AttributeSection { bytes, count, possible_fields: u32::MAX }
     }
 
     /// Whether no event has an attribute.
@@ -130,6 +139,14 @@ impl<'a> AttributeSection<'a> {
             rest = after;
             Some((*number, field))
         })
+    }
+
+    #[inline]
+    pub(crate) fn field(&self, number: u8) -> Option<&'a [u8]> {
+        if self.possible_fields & bit_of(number) == 0 {
+            return None;
+        }
+        self.fields().find(|(found, _)| *found == number).map(|(_, field)| field)
     }
 
     /// The columns that this version knows, in order.
@@ -152,8 +169,10 @@ impl<'a> AttributeSection<'a> {
     }
 
     /// One column; `None` if no event has this attribute.
+    #[inline]
     pub fn column(&self, attribute: Attribute) -> Option<AttributeValues<'a>> {
-        self.columns().find(|(found, _)| *found == attribute).map(|(_, values)| values)
+        let rest = self.field(attribute.number())?;
+        Some(AttributeValues { rest, left: self.count, written: Vec::new() })
     }
 
     /// Whether the block has a salt.
@@ -164,13 +183,12 @@ impl<'a> AttributeSection<'a> {
     /// The block's salt.
     #[doc(hidden)]
     pub fn salt(&self) -> Option<&'a [u8]> {
-        self.fields().find(|(number, _)| *number == SALT_FIELD).map(|(_, salt)| salt)
+        self.field(SALT_FIELD)
     }
 
     /// Who wrote the events, if the block says so.
     pub fn origin(&self) -> Option<Origin<'a>> {
-        let (_, field) = self.fields().find(|(number, _)| *number == constant::ORIGIN_FIELD)?;
-        Origin::take(field)
+        Origin::take(self.field(constant::ORIGIN_FIELD)?)
     }
 
     /// Checks attributes that are to be stored, and returns the length of all values. A field of a

@@ -18,7 +18,8 @@ pub(super) struct DecodedColumn {
 
 impl DecodedColumn {
     /// Decodes the column from the attributes of the events `ids`, which are at `section` in the
-    /// buffer; `None` if it is malformed.
+    /// buffer and were parsed with their block; `None` if it is malformed.
+    #[inline]
     pub(super) fn decode(
         &mut self,
         attribute: Attribute,
@@ -30,14 +31,13 @@ impl DecodedColumn {
         self.values.clear();
         let count = u32::try_from(ids.end - ids.start).ok()?;
         u32::try_from(section.end).ok()?;
-        let parsed = AttributeSection::parse(buffer.get(section)?, count).ok()?;
+        let parsed = AttributeSection::parsed(buffer.get(section)?, count);
         if let Some(mut values) = parsed.column(attribute) {
             self.values.reserve_exact(count as usize);
-            self.values.resize(count as usize, 0..0);
-            for place in &mut self.values {
+            for _ in 0..count {
                 let value = values.next()?;
                 let start = value.as_ptr().addr() - buffer.as_ptr().addr();
-                *place = start as u32..(start + value.len()) as u32;
+                self.values.push(start as u32..(start + value.len()) as u32);
             }
             values.is_complete().then_some(())?;
         }

@@ -16,11 +16,12 @@
 //! | a field for each row, unless rows are only counted | the other columns, as encoded cells |
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap};
+use std::collections::BinaryHeap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use foldhash::HashMap;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::cell::Cell;
@@ -58,8 +59,6 @@ struct Group {
 struct Batch {
     groups: Vec<Group>,
     numbers: HashMap<Rc<[u8]>, usize>,
-    /// The group of the last row, because neighbors are often equal.
-    last: usize,
     /// A field for each row, and each one's group and length.
     fields: Vec<u8>,
     rows: Vec<(u32, u32)>,
@@ -69,9 +68,6 @@ struct Batch {
 impl Batch {
     /// The number of a key's group, which it adds if there is none.
     fn number_of(&mut self, key: &[u8], value: Cell<'_>) -> usize {
-        if self.groups.get(self.last).is_some_and(|group| *group.key == *key) {
-            return self.last;
-        }
         if let Some(number) = self.numbers.get(key) {
             return *number;
         }
@@ -84,13 +80,13 @@ impl Batch {
     }
 
     fn add(&mut self, key: &[u8], value: Cell<'_>, cells: &[u8]) {
-        self.last = self.number_of(key, value);
-        let group = &mut self.groups[self.last];
+        let number = self.number_of(key, value);
+        let group = &mut self.groups[number];
         group.rows += 1;
         if !cells.is_empty() {
             let length = LENGTH_BYTES + cells.len();
             put_field(&mut self.fields, cells);
-            self.rows.push((self.last as u32, length as u32));
+            self.rows.push((number as u32, length as u32));
             group.row_bytes += length;
             self.bytes += length + size_of::<(u32, u32)>();
         }
