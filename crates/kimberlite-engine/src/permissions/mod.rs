@@ -93,8 +93,8 @@ pub(crate) fn check_audit_grant(role: Role, grants: Option<&Grants>) -> Result<(
     if may_read_audit(role, None) == may_read_audit(role, grants) {
         return Ok(());
     }
-    let detail = "_audit, _access, _append_rules, _erasures, _holds, _indexes and _policies need \
-                  the grant read:_audit";
+    let detail = "_audit, _access, _append_rules, _attestations, _erasures, _holds, _indexes and \
+                  _policies need the grant read:_audit";
     Err(Error::new(ErrorCode::PermissionDenied, detail))
 }
 
