@@ -154,6 +154,7 @@ impl TenantSnapshot {
             loader,
             count,
             cached_page,
+            last_block: Mutex::new(None),
         }))
     }
 
@@ -536,6 +537,43 @@ struct StreamSnapshot {
     expired: Option<Arc<OffsetSet>>,
     count: u64,
     cached_page: Mutex<CachedPage>,
+    /// The block that was located last. A lookup needs its place, its position and its bytes.
+    last_block: Mutex<Option<BlockLocation>>,
+}
+
+impl StreamSnapshot {
+    fn last_block_with(&self, id: u64) -> Option<BlockLocation> {
+        lock(&self.last_block)
+            .filter(|block| (block.first_offset..block.end_offset()).contains(&id))
+    }
+
+    /// The blocks that [`EventTable::load`] returns.
+    fn find_blocks(
+        &self,
+        id: u64,
+        max_bytes: usize,
+        backwards: bool,
+    ) -> Result<Vec<BlockLocation>, Error> {
+        let mut ids = if backwards { self.first_id..id + 1 } else { id..self.count };
+        let retained = self.take_retained(&mut ids, backwards);
+        let start = if backwards { retained.start } else { self.first_id };
+        let known = self.last_block_with(id).filter(|block| max_bytes <= block.len());
+        let mut locations = match known.filter(|_| retained.contains(&id)) {
+            Some(block) => vec![block],
+            None => {
+                let (stream, mut cached_page) = (&self.stream, lock(&self.cached_page).clone());
+                let found = if backwards {
+                    self.loader.find_blocks_back(stream, &mut cached_page, id, max_bytes)?
+                } else {
+                    self.loader.find_blocks(stream, &mut cached_page, retained, max_bytes)?
+                };
+                *lock(&self.cached_page) = cached_page;
+                found
+            }
+        };
+        locations.drain(..locations.partition_point(|block| block.first_offset < start));
+        Ok(locations)
+    }
 }
 
 impl EventTable for StreamSnapshot {
@@ -592,18 +630,8 @@ impl EventTable for StreamSnapshot {
         if max_bytes >= SCAN_BYTES {
             self.loader.later_removals.refresh()?;
         }
-        let (stream, mut cached_page) = (&self.stream, lock(&self.cached_page).clone());
-        let mut ids = if backwards { self.first_id..id + 1 } else { id..self.count };
-        let retained = self.take_retained(&mut ids, backwards);
-        let start = if backwards { retained.start } else { self.first_id };
-        let mut locations = if backwards {
-            self.loader.find_blocks_back(stream, &mut cached_page, id, max_bytes)?
-        } else {
-            self.loader.find_blocks(stream, &mut cached_page, retained, max_bytes)?
-        };
-        *lock(&self.cached_page) = cached_page;
-        locations.drain(..locations.partition_point(|block| block.first_offset < start));
-        let loaded = self.loader.visit_in_place(stream, &locations, |view| {
+        let locations = self.find_blocks(id, max_bytes, backwards)?;
+        let loaded = self.loader.visit_in_place(&self.stream, &locations, |view| {
             visit(view);
             Ok(())
         });
@@ -659,9 +687,14 @@ impl PositionedTable for StreamSnapshot {
     }
 
     fn block_of(&self, id: u64) -> Result<BlockLocation, Error> {
-        let mut cached_page = lock(&self.cached_page);
-        let blocks = self.loader.find_blocks(&self.stream, &mut cached_page, id..self.count, 1)?;
-        let missing = || Error::new(ErrorCode::Internal, format!("event {id} has no block"));
-        blocks.first().copied().ok_or_else(missing)
+        if let Some(block) = self.last_block_with(id) {
+            return Ok(block);
+        }
+        if id >= self.count {
+            return Err(Error::new(ErrorCode::Internal, format!("event {id} has no block")));
+        }
+        let block = self.loader.block_near(&self.stream, &mut lock(&self.cached_page), id)?;
+        *lock(&self.last_block) = Some(block);
+        Ok(block)
     }
 }

@@ -256,6 +256,9 @@ pub trait StreamDirectory: Send + Sync {
     /// there.
     fn first_position_from(&self, timestamp_ns: u64) -> Result<u64, Error>;
 
+    /// Whether at most [`FEW_STREAMS`] have changed from a position on, or after the snapshot's.
+    fn has_few_changes_from(&self, position: u64) -> bool;
+
     /// Starts listing the streams that may have events at these positions, for a scan in this
     /// direction.
     fn walk(&self, positions: Range<u64>, backwards: bool) -> Result<Box<dyn StreamWalk>, Error>;

@@ -216,9 +216,7 @@ impl TableCursor for AccessCursor {
     ) -> Result<(), Error> {
         self.scan = None;
         let (state, check) = (&self.state, checker(may_continue));
-        if state.is_short() {
-            return Err(Error::new(ErrorCode::Cancelled, "the query is not short"));
-        }
+        state.begin_long_work()?;
         if note_subjects(state, plan, operands) {
             return Ok(());
         }

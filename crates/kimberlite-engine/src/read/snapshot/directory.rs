@@ -122,6 +122,15 @@ impl StreamDirectory for TenantSnapshot {
         Ok(self.applied.position_at(self.loader.index(), earlier_ns)? + 1)
     }
 
+    fn has_few_changes_from(&self, position: u64) -> bool {
+        let catalogue = self.applied.catalogue();
+        let Some(tenant) = catalogue.tenant(self.tenant_id) else { return true };
+        let changes = tenant.changes.clone();
+        drop(catalogue);
+        let mut cursor = (position.min(self.position + 1), 0);
+        changes.page(&mut cursor, FEW_STREAMS + 1).len() <= FEW_STREAMS
+    }
+
     fn walk(&self, positions: Range<u64>, backwards: bool) -> Result<Box<dyn StreamWalk>, Error> {
         let end = positions.end.min(self.position + 1);
         let start = positions.start.min(end);

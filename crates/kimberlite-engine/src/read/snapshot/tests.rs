@@ -154,6 +154,31 @@ fn statements_do_not_pay_for_other_streams() {
     }
 }
 
+/// A scan of `_events` may run on the caller's thread only if it lists few streams.
+#[test]
+fn only_scans_of_few_streams_are_short() {
+    let database = Database::with_streams(3 * FEW_STREAMS);
+    let recent = database.positions[database.positions.len() - 6];
+    let old = database.positions[10];
+    let newest = "ORDER BY position DESC LIMIT 20";
+    for (clauses, expected_rows) in [
+        (newest.to_string(), Some(20)),
+        (format!("WHERE position > {recent}"), Some(5)),
+        ("WHERE stream = 'order-100'".to_string(), Some(1)),
+        (format!("WHERE position < {old} {newest}"), None),
+        (format!("WHERE position > {old} ORDER BY position LIMIT 20"), None),
+        (format!("WHERE type = 'none' {newest}"), None),
+        (format!("WHERE id = 1 {newest}"), None),
+    ] {
+        let sql = format!("SELECT stream, id, type, data FROM _events {clauses}");
+        let snapshot = Arc::new(database.snapshot(&[]));
+        let statement = prepare(snapshot, &sql, &[], &QueryLimits::default()).unwrap();
+        let count = |bytes: &Bytes| RowBatch::parse(bytes).unwrap().unwrap().0.row_count();
+        let rows = statement.run_short().map(|batches| batches.iter().map(count).sum::<usize>());
+        assert_eq!(rows, expected_rows, "{sql}");
+    }
+}
+
 /// A backward walk lists a stream that an append has moved into the part that it has passed.
 #[test]
 fn a_walk_finds_the_streams_that_move() {

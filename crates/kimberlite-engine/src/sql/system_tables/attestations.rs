@@ -72,7 +72,7 @@ impl TableCursor for AttestationsCursor {
         may_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error> {
         // The commit blocks, so it needs a query thread.
-        check(!self.state.is_short())?;
+        self.state.begin_long_work()?;
         // A second lookup is rejected, because a join could otherwise fill the audit trail.
         let attestation = match (plan, operands.short_string(0), &self.row) {
             (COLUMN_MANIFEST, Some(sha256), None) => Attestation::Manifest(sha256),

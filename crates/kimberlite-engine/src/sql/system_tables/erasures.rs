@@ -89,7 +89,7 @@ impl TableCursor for ErasuresCursor {
         may_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error> {
         // The rows come from the disk and from other members, so they need a query thread.
-        check(!self.state.is_short())?;
+        self.state.begin_long_work()?;
         let reference = operands.short_string(0).filter(|_| plan == BY_REFERENCE);
         let wanted = reference.as_deref().map(reference_hash);
         let load = |only| {

@@ -96,7 +96,8 @@ impl TableCursor for RemovalsCursor {
     }
 
     fn find_more(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
-        check(!self.state.is_short() && may_continue())?;
+        self.state.begin_long_work()?;
+        check(may_continue())?;
         self.rows = system_rows(&self.state)?.removals(self.unread.clone())?.into();
         self.unread.start = self.rows.back().map_or(u64::MAX, |last| last.position + 1);
         Ok(())

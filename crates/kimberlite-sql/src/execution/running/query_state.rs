@@ -45,6 +45,8 @@ pub struct QueryState {
     selects: AtomicBool,
     /// Whether the run ends at SQLite's first check, because it is expected to be short.
     short: AtomicBool,
+    /// Whether the query has done work that a short run must not do.
+    has_long_work: AtomicBool,
     /// How many more of its checks SQLite may pass.
     pub(crate) checks_left: AtomicU64,
     current_event: CurrentEvent,
@@ -96,6 +98,7 @@ impl QueryState {
             feedback: Mutex::default(),
             selects: AtomicBool::new(false),
             short: AtomicBool::new(false),
+            has_long_work: AtomicBool::new(false),
             checks_left: AtomicU64::new(u64::MAX),
             current_event: CurrentEvent::default(),
             trials: Trials::default(),
@@ -127,6 +130,7 @@ impl QueryState {
         };
         drop(std::mem::replace(&mut *self.query(), query));
         self.current_event.reset();
+        self.has_long_work.store(false, Ordering::Relaxed);
     }
 
     /// Ends the query and drops everything that belongs to it.
@@ -321,6 +325,20 @@ impl QueryState {
     #[inline]
     pub fn is_short(&self) -> bool {
         self.short.load(Ordering::Relaxed)
+    }
+
+    /// Precedes work that SQLite's steps do not bound. It ends a short run, and keeps the statement's
+    /// next run from being one.
+    pub fn begin_long_work(&self) -> Result<(), Error> {
+        self.has_long_work.store(true, Ordering::Relaxed);
+        if self.is_short() {
+            return Err(Error::new(ErrorCode::Cancelled, "the query is not short"));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn has_long_work(&self) -> bool {
+        self.has_long_work.load(Ordering::Relaxed)
     }
 
     /// Notes a number of a view's time column. Returns false if the column's unit is ambiguous.

@@ -215,7 +215,8 @@ impl CompiledStatement {
         let scope = QueryScope::enter(&self.state);
         let steps = self.statement.reset();
         drop(scope);
-        self.is_short = !self.reads_all_streams && steps < SHORT_STEPS / 2 && elapsed < SHORT_TIME;
+        self.is_short =
+            !self.state.has_long_work() && steps < SHORT_STEPS / 2 && elapsed < SHORT_TIME;
         self.streams.iter().for_each(|stream| stream.release());
         self.state.end();
         self.state.account.used_bytes() <= MAX_IDLE_BYTES

@@ -226,8 +226,6 @@ impl RowSource for AllEventsScan {
         backwards: bool,
         may_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error> {
-        // The work can grow with the streams, so it does not belong on the caller's thread.
-        check(!self.state.is_short())?;
         debug_assert!(!backwards || scope.order.is_some(), "only a merge goes backwards");
         lister_in(&mut self.lister, &self.state)?;
         self.listing = Listing::new(scope.positions.clone(), backwards);
@@ -294,7 +292,7 @@ impl RowSource for AllEventsScan {
         {
             return Ok(all);
         }
-        check(!self.state.is_short())?;
+        self.state.begin_long_work()?;
         let lister = lister_in(&mut self.lister, &self.state)?;
         let mut listing = Listing::new(scope.positions.clone(), false);
         let mut stream_ids = Vec::new();

@@ -4,10 +4,10 @@
 //! [`StreamWalk`], a step at a time, so that a scan pays only for those near its rows. Neither way
 //! is known to be shorter, so the names are tried again whenever the walk has doubled its length.
 
-use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+use foldhash::HashSet;
 use kimberlite_wire::Error;
 
 use super::block_reader::READ_COST;
@@ -24,6 +24,10 @@ use crate::execution::{
 pub(super) const LISTING_COST: u64 = 256;
 /// What a set takes for an id, including its spare room.
 const SEEN_BYTES: usize = 16;
+/// The streams of one step.
+const STEP_STREAMS: usize = 32;
+/// With more steps, a scan does not belong on the caller's thread.
+const MAX_SHORT_STEPS: usize = 4;
 
 /// The conditions on `_events` other than those on type and subject.
 #[derive(Clone, Debug, PartialEq)]
@@ -138,10 +142,13 @@ impl StreamLister {
     ) -> Result<Vec<ListedStream>, Error> {
         debug_assert!(!listing.is_complete());
         listing.steps += 1;
+        if matcher.is_some() || listing.steps > MAX_SHORT_STEPS {
+            self.state.begin_long_work()?;
+        }
         let all = match matcher {
             Some(matcher) => Some(self.search(&scope.names, matcher, may_continue)?),
             None if listing.steps.is_power_of_two() => {
-                self.finder.find(&self.state, &scope.names, listing.steps * FEW_STREAMS)?
+                self.finder.find(&self.state, &scope.names, listing.steps * STEP_STREAMS)?
             }
             None => None,
         };
@@ -171,10 +178,16 @@ impl StreamLister {
                     *listing = Listing::default();
                     return Ok(());
                 }
-                self.directory.walk(listing.positions.clone(), listing.backwards)?
+                // The first step lists all streams that have changed since the walk's start.
+                let Range { start, end } = listing.positions;
+                if !self.directory.has_few_changes_from(if listing.backwards { end } else { start })
+                {
+                    self.state.begin_long_work()?;
+                }
+                self.directory.walk(start..end, listing.backwards)?
             }
         };
-        let unlisted = walk.visit_next(FEW_STREAMS, &mut |span| {
+        let unlisted = walk.visit_next(STEP_STREAMS, &mut |span| {
             if scope.names.may_match(span.name) {
                 listing.add(&span, scope, list);
             }
@@ -229,6 +242,7 @@ impl StreamLister {
 
     /// The ascending ids of all streams that may fulfil conditions on their names.
     pub(super) fn all_named(&mut self, names: &NameConditions) -> Result<Vec<u64>, Error> {
+        self.state.begin_long_work()?;
         if *names == NameConditions::default() {
             return self.directory.stream_ids();
         }
