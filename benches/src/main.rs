@@ -19,6 +19,8 @@ mod report;
 mod server;
 #[cfg(target_os = "linux")]
 mod session;
+#[cfg(target_os = "linux")]
+mod simulated_clock;
 mod single;
 mod sqlite;
 mod stats;

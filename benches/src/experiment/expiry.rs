@@ -3,7 +3,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use kimberlite_engine::{Clock, Engine, EngineOptions, SystemClock};
@@ -17,6 +16,7 @@ use crate::cpu::{CpuTimer, wait_until_idle};
 use crate::figures::count;
 use crate::report::Report;
 use crate::session::{Session, TENANT, body};
+use crate::simulated_clock::SimulatedClock;
 use crate::sweep::Sweep;
 use crate::table::Table;
 
@@ -36,19 +36,6 @@ const DAY_NS: u64 = DAY_MS * 1_000_000;
 
 /// A name, a unit and a value.
 type Figure = (&'static str, &'static str, f64);
-
-#[derive(Debug)]
-struct SimulatedClock(AtomicU64);
-
-impl Clock for SimulatedClock {
-    fn wall_ns(&self) -> u64 {
-        self.0.load(Ordering::SeqCst)
-    }
-
-    fn monotonic_ns(&self) -> u64 {
-        self.wall_ns()
-    }
-}
 
 struct Bank {
     directory: PathBuf,
@@ -125,7 +112,7 @@ impl Bank {
     fn create(directory: PathBuf, daily_subjects: u64) -> Result<Bank, Failure> {
         remove(&directory)?;
         let start_ns = SystemClock.wall_ns();
-        let clock = Arc::new(SimulatedClock(start_ns.into()));
+        let clock = Arc::new(SimulatedClock::new(start_ns));
         let session = Session::new(open(&directory, &clock)?);
         let names = std::iter::once("accounts".to_string());
         let stream_id = session.create_streams(names, DataClass::NonPhi)?[0];
@@ -150,7 +137,7 @@ impl Bank {
 
     /// Appends a summary for each of a day's subjects. Dormant ones get only their first.
     fn append(&mut self, day: u64) -> Result<(), Failure> {
-        self.clock.0.store(self.start_ns + day * DAY_NS, Ordering::SeqCst);
+        self.clock.advance_to(self.start_ns + day * DAY_NS);
         self.session.connect()?;
         let first = day % PERIOD_DAYS * self.daily_subjects;
         // Survivors in the order of the expiring events would be too easy to find.
@@ -176,7 +163,7 @@ impl Bank {
     /// Expires, compacts and restarts, half a day after a day's appends. The figures would be
     /// meaningless unless exactly so many events expire and stay.
     fn expire(&mut self, day: u64, expiring: u64, kept: u64) -> Result<Vec<Figure>, Failure> {
-        self.clock.0.store(self.start_ns + day * DAY_NS + DAY_NS / 2, Ordering::SeqCst);
+        self.clock.advance_to(self.start_ns + day * DAY_NS + DAY_NS / 2);
         // The appends leave work for the indexer, whose CPU time would count too.
         wait_until_idle(std::process::id())?;
         let timer = CpuTimer::start(std::process::id())?;

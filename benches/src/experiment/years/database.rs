@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use kimberlite_client::{CallOptions, Config, HistoryReport, block_on, blocking};
 use kimberlite_engine::{Clock, CompressionSettings, Engine, EngineOptions, KeyRing, SystemClock};
@@ -12,6 +11,7 @@ use kimberlite_wire::{EraseRequest, Request, SetPolicyRequest, Tagged, tag};
 use crate::Failure;
 use crate::context::remove;
 use crate::session::{Session, TENANT, body};
+use crate::simulated_clock::SimulatedClock;
 
 pub const DAY_MS: u64 = 24 * 3_600_000;
 const DAY_NS: u64 = DAY_MS * 1_000_000;
@@ -19,19 +19,6 @@ const DAY_NS: u64 = DAY_MS * 1_000_000;
 /// compaction then discards.
 const SEGMENT_BYTES: u64 = 1 << 20;
 const VERIFY_TIMEOUT_MS: u64 = 1_200_000;
-
-#[derive(Debug)]
-struct SimulatedClock(AtomicU64);
-
-impl Clock for SimulatedClock {
-    fn wall_ns(&self) -> u64 {
-        self.0.load(Ordering::SeqCst)
-    }
-
-    fn monotonic_ns(&self) -> u64 {
-        self.wall_ns()
-    }
-}
 
 pub struct Database {
     /// Holds the data directory and the key file.
@@ -68,7 +55,7 @@ impl Database {
         std::fs::create_dir_all(&folder)?;
         std::fs::write(folder.join("keys"), KeyRing::generate_key()?.as_str())?;
         let start_ns = SystemClock.wall_ns();
-        let clock = Arc::new(SimulatedClock(start_ns.into()));
+        let clock = Arc::new(SimulatedClock::new(start_ns));
         let engine = open(&folder, &clock, scale)?;
         let (session, checkpoint) = (Session::new(engine), Default::default());
         Ok(Database { folder, clock, start_ns, scale, session, checkpoint })
@@ -101,14 +88,14 @@ impl Database {
 
     /// Moves the clock to the midnight after a number of days.
     pub fn pass_days(&self, days: u64) {
-        self.clock.0.fetch_max(self.start_ns + days * DAY_NS, Ordering::SeqCst);
+        self.clock.advance_to(self.start_ns + days * DAY_NS);
     }
 
     /// Moves the clock by at most this share of a day. The steps vary, because regular timestamps
     /// would take less space than real ones.
     pub fn pass_time(&self, steps_per_day: u64) {
         let random = self.clock.wall_ns().wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16;
-        self.clock.0.fetch_add(1 + random % (DAY_NS / steps_per_day), Ordering::SeqCst);
+        self.clock.advance_by(1 + random % (DAY_NS / steps_per_day));
     }
 
     /// Sets a policy, which also deletes emptied streams if they expire as a whole.
