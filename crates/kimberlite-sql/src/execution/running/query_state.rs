@@ -327,8 +327,8 @@ impl QueryState {
         self.short.load(Ordering::Relaxed)
     }
 
-    /// Precedes work that SQLite's steps do not bound. It ends a short run, and keeps the statement's
-    /// next run from being one.
+    /// Precedes work that SQLite's steps do not bound. It ends a short run, and keeps the
+    /// statement's next run from being one.
     pub fn begin_long_work(&self) -> Result<(), Error> {
         self.has_long_work.store(true, Ordering::Relaxed);
         if self.is_short() {
