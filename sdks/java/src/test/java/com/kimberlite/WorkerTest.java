@@ -114,7 +114,7 @@ class WorkerTest {
             assertEquals(limit, handled.size());
         }
         // The sort is stable, so it keeps the order within each subject.
-        Comparator<Long> bySubject = Comparator.comparing(offset -> offset % 7);
+        Comparator<Long> bySubject = Comparator.comparingLong(offset -> offset % 7);
         expected.sort(bySubject);
         handled.sort(bySubject);
         assertEquals(expected, handled);
