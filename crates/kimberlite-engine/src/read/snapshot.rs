@@ -561,7 +561,8 @@ impl StreamSnapshot {
         let mut locations = match known.filter(|_| retained.contains(&id)) {
             Some(block) => vec![block],
             None => {
-                let (stream, mut cached_page) = (&self.stream, lock(&self.cached_page).clone());
+                let stream = &self.stream;
+                let mut cached_page = lock(&self.cached_page).clone();
                 let found = if backwards {
                     self.loader.find_blocks_back(stream, &mut cached_page, id, max_bytes)?
                 } else {

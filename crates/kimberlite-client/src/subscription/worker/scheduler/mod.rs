@@ -46,7 +46,8 @@ struct Partition {
     number: u32,
     epoch: u64,
     phase: Phase,
-    /// Its place, unless it is active and the feed has advanced further; see [`Partition::place`].
+    /// The partition's progress when the feed last opened, or when the partition left the feed.
+    /// Read [`Partition::place`] instead, which adds the feed's progress since then.
     own_place: Place,
     committed: Place,
     must_release: bool,
