@@ -83,15 +83,19 @@ fn long_integers_are_not_rounded() {
         for call in ["abs(x)", "ceil(x)", "floor(x)", "trunc(x)", "round(x)", "round(x, 2)"] {
             assert_eq!(over(x, call), Ok(Value::Int64(long)), "{call} of {x}");
         }
-        assert_eq!(over(x, "mod(x, 9007199254740995)"), Ok(Value::Int64(long)), "{x}");
         for (call, expected) in [
-            ("mod(x, 10)", 3.0),
-            ("mod(-x, 10)", -3.0),
-            ("mod(x, 1e1)", 3.0),
-            ("x % 1e1", 3.0),
-            ("mod(x, 2.5)", 0.5),
-            ("mod(9007199254740994, x)", 1.0),
+            ("mod(x, 9007199254740995)", long),
+            ("mod(x, 10)", 3),
+            ("mod(-x, 10)", -3),
+            ("mod(9007199254740994, x)", 1),
+            ("x - mod(x, 3000)", 9_007_199_254_740_000),
+            // A real can hold these dividends, but not the results.
+            ("x + 7 - mod(x + 7, 7)", 9_007_199_254_740_995),
+            ("round(x + 1) - 1", long),
         ] {
+            assert_eq!(over(x, call), Ok(Value::Int64(expected)), "{call} of {x}");
+        }
+        for (call, expected) in [("mod(x, 1e1)", 3.0), ("x % 1e1", 3.0), ("mod(x, 2.5)", 0.5)] {
             assert_eq!(over(x, call), Ok(Value::Float64(expected)), "{call} of {x}");
         }
     }

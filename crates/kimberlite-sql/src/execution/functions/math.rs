@@ -23,6 +23,8 @@ unsafe extern "C" {
 
 /// A real of greater magnitude has no fraction.
 const MAX_FRACTIONAL: f64 = (1_u64 << 52) as f64;
+/// Beyond this magnitude, reals are more than 1 apart.
+const MAX_EXACT_INTEGER: u64 = 1 << 53;
 /// SQLite's limit for the second argument of `round`.
 const MAX_PLACES: i64 = 30;
 
@@ -97,16 +99,16 @@ fn remainder(call: &FunctionCall<'_>) -> FunctionResult {
         (Some(Number::Real(x)), Some(_)) if x.abs() >= i64::MAX as f64 => {
             FunctionResult::refused(TOO_LARGE)
         }
-        (Some(Number::Integer(x)), Some(Number::Real(y))) if !fits_real(x) && y.is_normal() => {
+        (Some(Number::Integer(x)), Some(Number::Real(y))) if is_long(x) && y.is_normal() => {
             call.return_real(long_remainder(x, y))
         }
         _ => binary(call, |x, y| x % y),
     }
 }
 
-/// Whether a real can hold an integer exactly.
-fn fits_real(x: i64) -> bool {
-    x as f64 as i128 == i128::from(x)
+/// Whether arithmetic with a real may round an integer, even if a real can hold this very one.
+fn is_long(x: i64) -> bool {
+    x.unsigned_abs() > MAX_EXACT_INTEGER
 }
 
 /// Computes `x % y` without rounding `x` first. `y` is finite and not 0.
@@ -123,21 +125,22 @@ fn long_remainder(x: i64, y: f64) -> f64 {
     (0..doublings).fold(rest as f64, |rest, _| rest / 2.0)
 }
 
-/// `mod`, which has the value of `%`. As in SQLite, that is a real, unless it would be rounded.
+/// `mod`, which has the value of `%`. As in SQLite, that is a real. The remainder of a long integer
+/// stays an integer, because `x - mod(x, n)` would otherwise round `x`.
 fn modulo(call: &FunctionCall<'_>) -> FunctionResult {
     match remainder(call) {
         // A real remainder of 0 has the sign of the dividend.
-        FunctionResult::Integer(rest) if fits_real(rest) => {
+        FunctionResult::Integer(rest) if long_integer(call).is_none() => {
             call.return_real((rest as f64).copysign(call.real(0)))
         }
         result => result,
     }
 }
 
-/// The first argument, if it is or spells an integer that a real would round.
+/// The first argument, if it is or spells a long integer.
 fn long_integer(call: &FunctionCall<'_>) -> Option<i64> {
     match Number::from_argument(call, 0) {
-        Some(Number::Integer(x)) if !fits_real(x) => Some(x),
+        Some(Number::Integer(x)) if is_long(x) => Some(x),
         _ => None,
     }
 }
@@ -164,7 +167,7 @@ fn absolute(call: &FunctionCall<'_>) -> FunctionResult {
     }
 }
 
-/// SQLite's `round`, except that an integer which a real cannot hold stays an integer.
+/// SQLite's `round`, except that a long integer stays an integer.
 fn round(call: &FunctionCall<'_>) -> FunctionResult {
     if (0..call.values.len()).any(|at| call.kind(at) == ffi::SQLITE_NULL) {
         return FunctionResult::Null;
