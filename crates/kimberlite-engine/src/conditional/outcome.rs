@@ -207,8 +207,16 @@ pub(crate) async fn audit_matches(
     Ok(())
 }
 
-/// Whether the event at an offset has an id. A removed event has none.
+/// Whether the event at an offset has an id, or had it when it was erased. As everywhere, an id is
+/// forgotten when its event expires.
 fn has_id(reads: &ReadPath, stream: &Stream, offset: u64, id: &[u8]) -> Result<bool, Error> {
+    let catalogue = reads.applied.catalogue();
+    let erased = catalogue.removals.notes.streams.get(&stream.identity.stream_id);
+    if erased.is_some_and(|erased| erased.find(id, offset) == Some(offset)) {
+        return Ok(true);
+    }
+    // The catalogue must not stay locked during a read of the log.
+    drop(catalogue);
     if stream.has_expired(offset) {
         return Ok(false);
     }

@@ -87,6 +87,31 @@ fn idempotent_retries_write_nothing() {
     }
 }
 
+/// The erasure of a request's last event does not make its first events a request of their own.
+#[test]
+fn a_shorter_request_is_no_repeat_after_an_erasure() {
+    let site = Site::new(1);
+    let stream_id = site.stream("s");
+    let send = |events: &[NewEvent], following_id: &str| {
+        let batch = EventBatch::from_events(events).unwrap();
+        let request = AppendIfRequest {
+            appends: vec![StreamAppend { stream_id, expected_offset: ANY, count: batch.count() }],
+            idempotent: true,
+            count: batch.count(),
+            payload_crc: batch.crc(),
+            ..Default::default()
+        };
+        let request = Tagged::from(Request::AppendIf(request));
+        let request = request.with(tag::FOLLOWING_ID, following_id.as_bytes().to_vec());
+        block_on(site.start(request, batch.payload().clone())).map(drop).map_err(|it| it.code)
+    };
+    send(&["a", "b"].map(message), "id-of-c").unwrap();
+    site.erase(of_subject("b")).unwrap();
+    assert_eq!(send(&[message("a")], "id-of-b"), Err(EventIdConflict));
+    assert_eq!(send(&[message("a")], "id-of-another"), Ok(()));
+    assert_eq!(site.texts("s"), "<a>-");
+}
+
 /// A whole window of erased ids is remembered, and each only while it is in the window.
 #[test] // slow
 fn erased_ids_leave_the_window() {
