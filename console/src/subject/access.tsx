@@ -49,8 +49,11 @@ export function Seen({ seen }: { seen: string }): VNode {
   return <Badge tone={seen === 'certain' ? 'warn' : 'plain'}>{seen.replace('_', ' ')}</Badge>;
 }
 
-/** Returns a warning for each subject whose report would be empty whoever had read its events. */
-export async function unauditedWarnings(
+/**
+ * Returns a warning for each subject whose report would be empty whoever had read its events, and
+ * for each other spelling of a subject, whose events the report omits.
+ */
+export async function omissionWarnings(
   client: Client,
   subjects: readonly string[],
   signal: AbortSignal,
@@ -59,7 +62,14 @@ export async function unauditedWarnings(
   const rows = await client.query<{ subject: string; is_audited: number }>(sql, subjects, {
     signal,
   });
-  return subjects.flatMap((subject) => {
+  const spellings = rows
+    .filter((row) => !subjects.includes(row.subject))
+    .map(
+      (row) =>
+        `The subject ${quoted(row.subject)} has events and is not included, although it differs ` +
+        'only in case or spaces. If it is the same person, add it as another subject.',
+    );
+  const unaudited = subjects.flatMap((subject) => {
     const [row, name] = [rows.find((found) => found.subject === subject), quoted(subject)];
     if (row?.is_audited) return [];
     return row
@@ -67,6 +77,7 @@ export async function unauditedWarnings(
       : `No event has exactly the subject ${name}, so the report cannot show who saw it. ` +
           'Check its case and spaces.';
   });
+  return [...unaudited, ...spellings];
 }
 
 /** Saves the whole report, including the rows that mark it as incomplete. */
@@ -119,7 +130,7 @@ function Gaps({ subject }: { subject: string }): VNode {
 
 export function Access({ subject }: { subject: string }): VNode {
   const { client } = useSession();
-  const warnings = useLoad((signal) => unauditedWarnings(client, [subject], signal), [subject]);
+  const warnings = useLoad((signal) => omissionWarnings(client, [subject], signal), [subject]);
   // An empty table must not appear before the warning that explains it.
   if (warnings.value === undefined) return <Loaded from={warnings}>{() => null}</Loaded>;
   return (

@@ -10,7 +10,7 @@ import { ACCESSES, EVENTS, attest, forSubjects } from '../reports.js';
 import { useAction } from '../ui/hooks.js';
 import { Failure, Field, Form } from '../ui/parts.js';
 import { zip } from '../zip.js';
-import { unauditedWarnings } from './access.js';
+import { omissionWarnings } from './access.js';
 import { MAX_BYTES } from './export.js';
 import type { SubjectList } from './list.js';
 
@@ -82,7 +82,7 @@ async function saveRequest(
   // Browsers offer hash functions only to such pages.
   if (!isSecureContext) throw new Error('This needs HTTPS. Use the kimberlite CLI instead.');
   const isSigned = await hasSigningKey(client, signal);
-  const warnings = await unauditedWarnings(client, names, signal);
+  const warnings = await omissionWarnings(client, names, signal);
   const report = await client.query<AccessRow>(forSubjects(ACCESSES, names), names, { signal });
   const { position } = report;
   const sql = forSubjects(EVENTS, names);

@@ -159,6 +159,18 @@ test('an access request without any event or access needs a confirmation', async
   assert.equal(downloads, 1);
 });
 
+test('an access request names the spellings that it omits', async () => {
+  await using server = new Server();
+  await server.startDev();
+  await append(server, 'patient/7', 'Patient/7', 'patient/9');
+  await using user = await User.signIn(server);
+  await user.findSubject('patient/7');
+  await user.press('Access request');
+  await user.enter('Reference', 'ticket-1');
+  await user.sees('Saved 1 event');
+  await user.sees('The subject “Patient/7” has events and is not included');
+});
+
 test('a blank name, subject or reference is rejected', async () => {
   await using server = new Server();
   await server.startDev('--allow-removal');

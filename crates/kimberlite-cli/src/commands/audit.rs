@@ -194,32 +194,8 @@ pub(super) async fn warn_of_omissions(client: &Client, subjects: &[&str]) {
             return note(&format!("warning: cannot check whether the subjects have events: {why}"));
         }
     };
-    if !inventory.has_spellings {
-        note("warning: the server is too old to search for other spellings of the subjects");
-    }
-    for (other, subject) in inventory.other_spellings(subjects) {
-        note(&format!(
-            "warning: the subject {other:?} has events and is not included, although it differs \
-             from {subject:?} only in case or spaces; for the same person, add it with --subject"
-        ));
-    }
-    for subject in subjects {
-        match inventory.rows.iter().find(|row| row.0 == *subject) {
-            Some((_, true, streams)) if streams.is_empty() => {}
-            Some((_, true, streams)) => note(&format!(
-                "warning: the subject {subject:?} also has events in streams that are not PHI, \
-                 whose reads are not audited: {}",
-                escape::text(streams)
-            )),
-            Some((_, false, _)) => note(&format!(
-                "warning: the subject {subject:?} has no events in PHI streams, and reads of other \
-                 streams are not audited"
-            )),
-            None => note(&format!(
-                "warning: no event has the subject {subject:?}, so the report may not show who saw \
-                 it; unless it was erased or has expired, check its case and spaces"
-            )),
-        }
+    for warning in inventory.omissions(subjects, "add it with --subject") {
+        note(&format!("warning: {warning}"));
     }
 }
 

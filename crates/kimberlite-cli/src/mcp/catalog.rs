@@ -57,7 +57,7 @@ pub(super) fn tools(allow_phi: bool) -> Vec<Tool> {
         and occurred are RFC 3339 strings in UTC. It omits erased and expired events.";
     let report = "Lists who accessed a subject's events in PHI streams, oldest first; needs the \
         auditor or admin role. seen is certain, possible (as for SQL) or same_block; incomplete \
-        marks a gap in the trail. A misspelled subject has no rows.";
+        marks a gap in the trail. Pass on its warnings, which say what the rows omit.";
     let mut tools = vec![
         tool("list_streams", &streams, &page, &[]),
         tool("list_views", views, &page, &[]),

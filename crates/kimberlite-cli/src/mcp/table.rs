@@ -12,7 +12,9 @@ use crate::rows::displayed;
 pub(super) const MAX_ROWS: usize = 200;
 pub(super) const MAX_RESULT_BYTES: usize = 32 << 10;
 pub(super) const MAX_VALUE_BYTES: usize = 4 << 10;
-/// Room for the members of a result other than its columns and rows.
+const MAX_WARNINGS: usize = 10;
+const MAX_WARNING_BYTES: usize = 1 << 10;
+/// Room for the members of a result other than its columns, rows and warnings.
 const ENVELOPE_BYTES: usize = 256;
 /// JavaScript rounds larger integers.
 const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
@@ -23,6 +25,7 @@ pub(super) struct Table {
     rows: Vec<Vec<Json>>,
     position: u64,
     is_truncated: bool,
+    warnings: Vec<String>,
     bytes: usize,
 }
 
@@ -32,7 +35,7 @@ impl Table {
         if bytes > MAX_RESULT_BYTES {
             return Err(Failure::usage("the column names are too long").hint("rename them with AS"));
         }
-        Ok(Table { columns, rows: Vec::new(), position, is_truncated, bytes })
+        Ok(Table { columns, rows: Vec::new(), position, is_truncated, warnings: Vec::new(), bytes })
     }
 
     /// Reads rows up to the limits. Dropping the cursor stops the query.
@@ -60,6 +63,26 @@ impl Table {
         Ok((self.rows, Table::new(self.columns, self.position, self.is_truncated)?))
     }
 
+    /// Adds statements of what the rows omit. They take the place of the last rows if necessary.
+    pub(super) fn with_warnings(self, mut warnings: Vec<String>) -> CliResult<Table> {
+        if warnings.len() > MAX_WARNINGS {
+            let rest = warnings.split_off(MAX_WARNINGS);
+            warnings.push(format!("{} more warnings are not shown", rest.len()));
+        }
+        for warning in &mut warnings {
+            warning.truncate(warning.floor_char_boundary(MAX_WARNING_BYTES));
+        }
+        let mut table = Table::new(self.columns, self.position, self.is_truncated)?;
+        table.bytes += encode(&json!({"warnings": warnings})).len();
+        table.warnings = warnings;
+        for row in self.rows {
+            if !table.push(row)? {
+                break;
+            }
+        }
+        Ok(table)
+    }
+
     /// Adds a row, or marks the table as truncated and returns false.
     pub(super) fn push(&mut self, row: Vec<Json>) -> CliResult<bool> {
         self.bytes += row.iter().map(|cell| encode(cell).len() + 1).sum::<usize>() + 2;
@@ -76,13 +99,17 @@ impl Table {
     }
 
     pub(super) fn finish(self, notice: &str) -> String {
-        encode(&json!({
+        let mut result = json!({
             "columns": self.columns,
             "notice": notice,
             "position": self.position,
             "rows": self.rows,
             "truncated": self.is_truncated,
-        }))
+        });
+        if !self.warnings.is_empty() {
+            result["warnings"] = json!(self.warnings);
+        }
+        encode(&result)
     }
 }
 

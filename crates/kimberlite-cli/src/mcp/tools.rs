@@ -8,6 +8,7 @@ use serde_json::{Value as Json, json};
 use super::catalog::{Call, notice};
 use super::table::{MAX_VALUE_BYTES, Table, parameter};
 use crate::failure::{CliResult, Failure, exit};
+use crate::reports::inventory::Inventory;
 use crate::reports::unmatched::unmatched_subjects;
 use crate::reports::{ACCESSES_SQL, bind_subjects};
 use crate::statements::{field_hint, json_fields, quoted};
@@ -92,16 +93,20 @@ impl Tools {
             Call::SubjectTimeline { subject, skip } => {
                 self.page(TIMELINE_SQL, &[&subject], skip).await
             }
-            Call::SubjectAccessReport { subject, skip } => {
-                if !unmatched_subjects(&self.client, &[&subject], At::Now).await?.is_empty() {
-                    return Err(Failure::usage("the subject has no event and no access").hint(
-                        "check its case and spaces; if it was erased or has expired, the audit \
-                         trail cannot show who accessed it",
-                    ));
-                }
-                self.page(ACCESSES_SQL, &[&subject], skip).await
-            }
+            Call::SubjectAccessReport { subject, skip } => self.access_report(&subject, skip).await,
         }
+    }
+
+    async fn access_report(&self, subject: &str, skip: Option<u32>) -> CliResult<Table> {
+        if !unmatched_subjects(&self.client, &[subject], At::Now).await?.is_empty() {
+            return Err(Failure::usage("the subject has no event and no access").hint(
+                "check its case and spaces; if it was erased or has expired, the audit trail \
+                 cannot show who accessed it",
+            ));
+        }
+        let inventory = Inventory::of(&self.client, &[subject]).await?;
+        let warnings = inventory.omissions(&[subject], "request its report too");
+        self.page(ACCESSES_SQL, &[subject], skip).await?.with_warnings(warnings)
     }
 
     async fn query(&self, sql: &str, params: &[Value], at: At) -> CliResult<Table> {

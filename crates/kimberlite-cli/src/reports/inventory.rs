@@ -7,25 +7,26 @@ use kimberlite::{Client, Error, ErrorCode};
 use kimberlite_log::fold_subject;
 
 use super::{INVENTORY_SQL, bind_subjects};
+use crate::output::escape;
 
 /// The stored subjects that equal a report's, except for case and spaces.
 pub(crate) struct Inventory {
     /// Each subject, whether it has events in an audited stream, and its other streams.
-    pub(crate) rows: Vec<(String, bool, String)>,
+    rows: Vec<(String, bool, String)>,
     /// False if the server is too old to search for other spellings.
-    pub(crate) has_spellings: bool,
+    has_spellings: bool,
 }
 
 impl Inventory {
     /// Covers all PHI streams, and the others for which the token has a grant. It discloses no
     /// events, and so counts as no access to them.
     pub(crate) async fn of(client: &Client, subjects: &[&str]) -> Result<Inventory, Error> {
-        let (exact_sql, params) = bind_subjects(INVENTORY_SQL, subjects);
-        let similar_sql = exact_sql.replace("WHERE subject IN", "WHERE similar_to IN");
-        debug_assert_ne!(similar_sql, exact_sql);
+        let (similar_sql, params) = bind_subjects(INVENTORY_SQL, subjects);
         match client.query_as(&similar_sql, params.clone()).await {
             // Earlier servers lack the column.
             Err(error) if error.code == ErrorCode::QuerySyntax => {
+                let exact_sql = similar_sql.replace("WHERE similar_to IN", "WHERE subject IN");
+                debug_assert_ne!(similar_sql, exact_sql);
                 let rows = client.query_as(&exact_sql, params).await?;
                 Ok(Inventory { rows, has_spellings: false })
             }
@@ -40,5 +41,39 @@ impl Inventory {
             subjects.iter().map(|subject| (fold_subject(subject), *subject)).collect();
         let others = self.rows.iter().map(|row| row.0.as_str()).filter(|it| !named.contains(it));
         others.filter_map(|other| Some((other, *by_folded.get(&fold_subject(other))?))).collect()
+    }
+
+    /// Describes what a report on `subjects` lacks. `remedy` says how to include another spelling.
+    pub(crate) fn omissions(&self, subjects: &[&str], remedy: &str) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if !self.has_spellings {
+            let warning = "the server is too old to search for other spellings of the subjects";
+            warnings.push(warning.to_string());
+        }
+        for (other, subject) in self.other_spellings(subjects) {
+            warnings.push(format!(
+                "the subject {other:?} has events and is not included, although it differs from \
+                 {subject:?} only in case or spaces; for the same person, {remedy}"
+            ));
+        }
+        for subject in subjects {
+            match self.rows.iter().find(|row| row.0 == *subject) {
+                Some((_, true, streams)) if streams.is_empty() => {}
+                Some((_, true, streams)) => warnings.push(format!(
+                    "the subject {subject:?} also has events in streams that are not PHI, whose \
+                     reads are not audited: {}",
+                    escape::text(streams)
+                )),
+                Some((_, false, _)) => warnings.push(format!(
+                    "the subject {subject:?} has no events in PHI streams, and reads of other \
+                     streams are not audited"
+                )),
+                None => warnings.push(format!(
+                    "no event has the subject {subject:?}, so the report may not show who saw it; \
+                     unless it was erased or has expired, check its case and spaces"
+                )),
+            }
+        }
+        warnings
     }
 }

@@ -19,7 +19,7 @@ pub(crate) const ACCESSES_SQL: &str = include_str!("accesses.sql");
 /// follows the period is included. If its last parameter is true, writes have rows too.
 pub(crate) const SUBJECTS_SQL: &str = include_str!("subjects.sql");
 
-/// Those of the subjects that have events, and whether any of these are in an audited stream.
+/// The stored spellings of the subjects, and whether each has events in an audited stream.
 pub(crate) const INVENTORY_SQL: &str = include_str!("inventory.sql");
 
 /// The readers without removal notices that the erasure call with a reference and position found.

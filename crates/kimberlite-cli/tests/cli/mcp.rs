@@ -186,6 +186,24 @@ fn grants_apply_to_every_tool() {
     rejected(assistant.query("SELECT * FROM other"), "no such table");
 }
 
+/// A report covers one exact subject's PHI, and says which of the person's events that may omit.
+#[test]
+fn an_access_report_warns_of_omissions() {
+    let (_server, home) = clinic("reader", "");
+    home.ok(&words("append visits cough --subject p9"));
+    let mut assistant = Assistant::start(&home, WITH_PHI);
+    let mut warnings = |subject: &str| {
+        let report = assistant.call("subject_access_report", json!({"subject": subject})).unwrap();
+        Vec::from_iter(report["warnings"].as_array().into_iter().flatten().map(|it| it.to_string()))
+    };
+    assert_eq!(warnings("p9"), [""; 0]);
+    let [unaudited] = &warnings("p7")[..] else { panic!() };
+    assert!(unaudited.contains("whose reads are not audited: prices"), "{unaudited}");
+    home.ok(&words("append visits fever --subject P9"));
+    let [spelling] = &warnings("p9")[..] else { panic!() };
+    assert!(spelling.contains("P9") && spelling.contains("not included"), "{spelling}");
+}
+
 /// A timeline is audited as the assistant's access to that subject alone, and follows an erasure.
 #[test]
 fn reads_are_audited_and_erasure_applies() {
