@@ -14,7 +14,7 @@ use crate::output::confirm::ask;
 use crate::output::{Output, escape, note};
 use crate::reports::inventory::Inventory;
 use crate::reports::unmatched::{is_known_caller, unmatched_subjects};
-use crate::reports::{SUBJECTS_SQL, bind_subjects, distinct};
+use crate::reports::{GAP_WARNING, SUBJECTS_SQL, bind_subjects, distinct, is_gap};
 use crate::rows::{RowFormat, integer};
 use crate::signals::Signals;
 use crate::statements::{QueryStyle, inspect_statement_rows};
@@ -217,12 +217,10 @@ pub(super) async fn report_rows(
     let mut totals = ReportTotals::default();
     let inspect = |batch: &QueryResult| {
         for row in batch.rows() {
-            let is_marker = row.get::<String>("seen").is_ok_and(|seen| seen == "incomplete");
-            totals.accesses += u64::from(!is_marker);
-            let is_of_trail = ["_access", "_audit"]
-                .map(|it| Ok(it.into()))
-                .contains(&row.get::<String>("stream"));
-            totals.has_gaps |= is_marker || (row.get::<i64>("events") == Ok(0) && !is_of_trail);
+            let seen = row.get::<String>("seen").ok();
+            let stream = row.get::<String>("stream").ok();
+            totals.accesses += u64::from(seen.as_deref() != Some("incomplete"));
+            totals.has_gaps |= is_gap(seen.as_deref(), stream.as_deref(), row.get("events").ok());
         }
     };
     inspect_statement_rows(client, sql, style, out, inspect).await?;
@@ -231,9 +229,6 @@ pub(super) async fn report_rows(
 
 pub(super) fn warn_of_gaps(totals: &ReportTotals) {
     if totals.has_gaps {
-        note(
-            "warning: the report may be incomplete after an erasure, expiry, migration, restore \
-             or repair; see the rows that are incomplete or have 0 events",
-        );
+        note(&format!("warning: {GAP_WARNING}"));
     }
 }

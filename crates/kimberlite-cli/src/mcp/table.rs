@@ -63,6 +63,16 @@ impl Table {
         Ok((self.rows, Table::new(self.columns, self.position, self.is_truncated)?))
     }
 
+    /// Returns each row's values of some columns, which must exist.
+    pub(super) fn values<const N: usize>(
+        &self,
+        names: [&str; N],
+    ) -> impl Iterator<Item = [&Json; N]> {
+        let index_of = |name| self.columns.iter().position(|column| column == name);
+        let indexes = names.map(|name| index_of(name).expect("the statement has this column"));
+        self.rows.iter().map(move |row| indexes.map(|index| &row[index]))
+    }
+
     /// Adds statements of what the rows omit. They take the place of the last rows if necessary.
     pub(super) fn with_warnings(self, mut warnings: Vec<String>) -> CliResult<Table> {
         if warnings.len() > MAX_WARNINGS {

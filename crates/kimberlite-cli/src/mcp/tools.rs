@@ -10,7 +10,7 @@ use super::table::{MAX_VALUE_BYTES, Table, parameter};
 use crate::failure::{CliResult, Failure, exit};
 use crate::reports::inventory::Inventory;
 use crate::reports::unmatched::unmatched_subjects;
-use crate::reports::{ACCESSES_SQL, bind_subjects};
+use crate::reports::{ACCESSES_SQL, GAP_WARNING, bind_subjects, is_gap};
 use crate::statements::{field_hint, json_fields, quoted};
 use crate::time;
 
@@ -98,15 +98,24 @@ impl Tools {
     }
 
     async fn access_report(&self, subject: &str, skip: Option<u32>) -> CliResult<Table> {
-        if !unmatched_subjects(&self.client, &[subject], At::Now).await?.is_empty() {
-            return Err(Failure::usage("the subject has no event and no access").hint(
-                "check its case and spaces; if it was erased or has expired, the audit trail \
-                 cannot show who accessed it",
-            ));
-        }
+        let is_unmatched = !unmatched_subjects(&self.client, &[subject], At::Now).await?.is_empty();
         let inventory = Inventory::of(&self.client, &[subject]).await?;
-        let warnings = inventory.omissions(&[subject], "request its report too");
-        self.page(ACCESSES_SQL, &[subject], skip).await?.with_warnings(warnings)
+        if is_unmatched {
+            let hint = match inventory.other_spellings(&[subject]).first() {
+                Some((other, _)) => format!("did you mean {other:?}?"),
+                None => "check its spelling; if it was erased or has expired, the audit trail \
+                         cannot show who accessed it"
+                    .to_string(),
+            };
+            return Err(Failure::usage("the subject has no event and no access").hint(hint));
+        }
+        let table = self.page(ACCESSES_SQL, &[subject], skip).await?;
+        let has_gaps = table
+            .values(["seen", "stream", "events"])
+            .any(|[seen, stream, events]| is_gap(seen.as_str(), stream.as_str(), events.as_i64()));
+        let mut warnings = Vec::from_iter(has_gaps.then(|| GAP_WARNING.to_string()));
+        warnings.extend(inventory.omissions(&[subject], "request its report too"));
+        table.with_warnings(warnings)
     }
 
     async fn query(&self, sql: &str, params: &[Value], at: At) -> CliResult<Table> {

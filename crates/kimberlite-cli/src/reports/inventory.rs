@@ -64,9 +64,10 @@ impl Inventory {
                      reads are not audited: {}",
                     escape::text(streams)
                 )),
-                Some((_, false, _)) => warnings.push(format!(
+                Some((_, false, streams)) => warnings.push(format!(
                     "the subject {subject:?} has no events in PHI streams, and reads of other \
-                     streams are not audited"
+                     streams are not audited: {}",
+                    escape::text(streams)
                 )),
                 None => warnings.push(format!(
                     "no event has the subject {subject:?}, so the report may not show who saw it; \

@@ -25,6 +25,16 @@ pub(crate) const INVENTORY_SQL: &str = include_str!("inventory.sql");
 /// The readers without removal notices that the erasure call with a reference and position found.
 pub(crate) const UNNOTIFIED_SQL: &str = include_str!("unnotified.sql");
 
+/// The warning for a report that has a row for which [`is_gap`] is true.
+pub(crate) const GAP_WARNING: &str = "the report may be incomplete after an erasure, expiry, \
+    migration, restore or repair; see the rows that are incomplete or have 0 events";
+
+/// Whether a row of `_access` stands for accesses that the trail can no longer show.
+pub(crate) fn is_gap(seen: Option<&str>, stream: Option<&str>, events: Option<i64>) -> bool {
+    let is_of_trail = matches!(stream, Some("_access" | "_audit"));
+    seen == Some("incomplete") || (events == Some(0) && !is_of_trail)
+}
+
 /// The subjects in the order given, without repeats.
 pub(crate) fn distinct(subjects: &[String]) -> Vec<&str> {
     let mut seen = HashSet::new();

@@ -202,6 +202,14 @@ fn an_access_report_warns_of_omissions() {
     home.ok(&words("append visits fever --subject P9"));
     let [spelling] = &warnings("p9")[..] else { panic!() };
     assert!(spelling.contains("P9") && spelling.contains("not included"), "{spelling}");
+
+    home.ok(&words("read visits --subject p9"));
+    let erased = home.run(&words("erase --subject p9 --subject P9 --reference r1 --yes"));
+    assert_eq!(erased.code, 0, "{erased:?}");
+    let after_erasure = warnings("p9");
+    assert!(after_erasure[0].contains("may be incomplete"), "{after_erasure:?}");
+    let misspelled = assistant.call("subject_access_report", json!({"subject": "P7"}));
+    rejected(misspelled, "did you mean \"p7\"?");
 }
 
 /// A timeline is audited as the assistant's access to that subject alone, and follows an erasure.
